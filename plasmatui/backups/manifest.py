@@ -22,7 +22,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from plasmatui.base.files import sync_directory, write_atomic
+from plasmatui.base.files import write_atomic
 from plasmatui.decoding import prepare_decoding
 from plasmatui.paths import is_there
 from plasmatui.text import clean_line, clean_text
@@ -283,6 +283,3 @@ def _read_start_time(directory: Path) -> float:
         return read_json(directory / HEADER_FILE, BackupHeader).began_at
     except (BackupError, ValueError):
         return -math.inf
-
-
-write_file, synchronise = write_atomic, sync_directory  # released under this module

@@ -13,7 +13,7 @@ from plasmatui.base import process
 from plasmatui.base.proxies import environment_without_proxy
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller
 from plasmatui.bmc.emulated_power_cycle import switch_off_and_on
-from plasmatui.inventory.inventory import PowerCommands
+from plasmatui.inventory.machines import PowerCommands
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity

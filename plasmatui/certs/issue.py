@@ -471,6 +471,3 @@ def _key_usage(*, is_ca: bool) -> x509.KeyUsage:
         digital_signature=not is_ca, content_commitment=False, key_encipherment=False, data_encipherment=False,
         key_agreement=False, key_cert_sign=is_ca, crl_sign=is_ca, encipher_only=False, decipher_only=False,
     )  # fmt: skip
-
-
-replace = write_atomic  # released under this module

@@ -17,6 +17,7 @@ from plasmatui.checks import filesystems
 from plasmatui.checks.cpu_memory import ARC_STATS_PATH
 from plasmatui.remote.unit_crash_detection import STABLE_RUN_SECONDS
 from plasmatui.remote.units import Unit, is_ignored
+from plasmatui.storage.full_threshold import is_full
 
 PROBE_LIFETIME: Final = 900
 """Seconds after which the probe exits, since sshd may take hours to notice a dead client. Each periodic health check
@@ -202,5 +203,5 @@ def _full_file_systems(output: str) -> frozenset[str]:
     return frozenset(
         path
         for blocks, free, inodes, free_inodes, path in _FREE_SPACE_LINE_RE.findall(output)
-        if filesystems.is_full(int(free), int(blocks)) or filesystems.is_full(int(free_inodes), int(inodes))
+        if is_full(int(free), int(blocks)) or is_full(int(free_inodes), int(inodes))
     )

@@ -16,7 +16,8 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.answers import NodeAnswer
 from plasmatui.model.boot import SourceState
 from plasmatui.model.identity import Contradiction
-from plasmatui.model.node import Node, NodeState
+from plasmatui.model.node import NodeState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import Lifecycle, Power
 
 if TYPE_CHECKING:  # asyncssh and httpx take a fifth of a second each

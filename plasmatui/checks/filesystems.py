@@ -15,10 +15,8 @@ from plasmatui.model.command import Completed
 from plasmatui.model.health import DISK_FULL, FILE_SYSTEM_FAILED, DiskUsage
 from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
 from plasmatui.remote.isolated_queries import output_of, why_failed
-from plasmatui.storage.full_threshold import MIN_FREE_FRACTION as MIN_FREE_FRACTION
-from plasmatui.storage.full_threshold import is_full as is_full
+from plasmatui.storage.full_threshold import is_full
 from plasmatui.storage.mount_table import MOUNT_LINE_RE, unescape
-from plasmatui.storage.mount_table import MOUNTS_ARGV as MOUNTS_ARGV
 from plasmatui.storage.zfs import PoolSpace, PoolSpaceReport
 from plasmatui.text import clean_line
 

@@ -9,12 +9,12 @@ from plasmatui import units
 from plasmatui.checks import filesystems
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.cpu_memory import ARC_STATS_PATH, parse_memory
-from plasmatui.checks.filesystems import MIN_FREE_FRACTION as FULL_DISK  # noqa: F401 - released here
 from plasmatui.checks.result import OK, UNKNOWN, WARNING, SiteCheckResult, combine_results, skipped
 from plasmatui.model.command import CommandError
 from plasmatui.model.health import DiskUsage, NodeUsage
 from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
 from plasmatui.storage import zfs
+from plasmatui.storage.mount_table import MOUNTS_ARGV
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -42,7 +42,7 @@ _IO_PRESSURE_RE: Final = re.compile(r"^full \S+ avg60=([0-9]{1,3}\.[0-9]+)", re.
 
 async def read_usage(host: Host) -> NodeUsage | None:
     """Read a node's load, memory and disk usage. Return None if its output is not understood. Raises `CommandError`."""
-    usage, table = await run_isolated_queries(host, (USAGE_ARGV, filesystems.MOUNTS_ARGV))
+    usage, table = await run_isolated_queries(host, (USAGE_ARGV, MOUNTS_ARGV))
     mounts = filesystems.parse_mounts(output_of(table))
     questions = [filesystems.df_argv(pool) for pool in mounts.by_pool().values()]
     pools, pool_space, *spaces = await run_isolated_queries(

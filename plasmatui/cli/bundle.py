@@ -19,7 +19,7 @@ from plasmatui.cli.settings import Settings
 from plasmatui.cli.times import parse_time_option
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.paths import engine_paths
 
 _REPLAYABLE_FILE_RE: Final = re.compile(r"console-|\d+-")

@@ -13,7 +13,7 @@ import click
 from plasmatui.cli import quick_completion
 from plasmatui.cli.failure import Failure
 from plasmatui.cli.settings import Settings
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 
 
 def complete_node_set(ctx: click.Context, _param: click.Parameter, typed: str) -> list[str]:
@@ -41,7 +41,7 @@ def inventory_nodes(ctx: click.Context) -> Sequence[Node]:
     """Return the nodes of the inventory selected by the global options, none if it is invalid."""
     global_options = ctx.find_root().params
     settings = Settings(global_options.get("inventory"), global_options.get("sim"))
-    from plasmatui.inventory.inventory import InventoryError
+    from plasmatui.inventory.diagnostics import InventoryError
     from plasmatui.inventory.loader import load
 
     try:

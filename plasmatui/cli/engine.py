@@ -106,7 +106,7 @@ async def _stop_other_version(version_error: OtherVersionError, force: bool) -> 
     """Stop an engine of another version, with messages that every version understands."""
     import asyncio
 
-    from plasmatui.client import end_other
+    from plasmatui.client.attach import end_other
     from plasmatui.client.handshake import FAILURES, ask
 
     pid = version_error.engine.pid

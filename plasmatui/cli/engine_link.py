@@ -15,7 +15,8 @@ from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import NOBODY, EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.exchange import AskTrace
-from plasmatui.model.node import Node, NodeNote, NodeState
+from plasmatui.model.node import NodeNote, NodeState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import OperationRecord
 from plasmatui.paths import EnginePaths, engine_paths
 
@@ -86,7 +87,7 @@ async def connect_to_running_engine(settings: Settings, *, read_only: bool = Fal
     Raises:
         EngineUnreachableError: it cannot be reached; if none runs, the cause is one of `NOBODY`.
     """
-    from plasmatui.client import connect
+    from plasmatui.client.attach import connect
 
     if (remote := settings.remote) is not None:
         from plasmatui.client.pipe import connect_remote
@@ -112,7 +113,7 @@ async def _client_session(
 
 async def refresh_running_engine(settings: Settings) -> None:
     """Have the engine read an inventory that was just changed. None is started."""
-    from plasmatui.client import connect
+    from plasmatui.client.attach import connect
 
     try:
         async with await connect(engine_paths(settings.inventory_path()), kind="cli") as client:
@@ -159,7 +160,7 @@ async def open_record_source(
     import asyncio
 
     from plasmatui.cli.inventories import load_inventory
-    from plasmatui.client import connect, is_anothers
+    from plasmatui.client.attach import connect, is_anothers
 
     client, stored = None, None
     if settings.sim is None and settings.remote is None:  # a simulated rack and its engine end by themselves
@@ -213,7 +214,7 @@ async def connect_after_restart(settings: Settings, *, read_only: bool = True) -
     """
     import asyncio
 
-    from plasmatui.client import RESTART
+    from plasmatui.client.attach import RESTART
 
     deadline = time.monotonic() + RESTART
     while True:

@@ -53,7 +53,7 @@ def info(settings: Settings, as_json: bool) -> int:
 
 
 def _engine_paths(settings: Settings) -> dict[str, str]:
-    from plasmatui.inventory.inventory import InventoryError
+    from plasmatui.inventory.diagnostics import InventoryError
     from plasmatui.inventory.loader import load
 
     if (remote := settings.remote) is not None:

@@ -11,7 +11,8 @@ from plasmatui.cli.settings import Settings
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
-    from plasmatui.inventory.inventory import Diagnostic, Inventory
+    from plasmatui.inventory.diagnostics import Diagnostic
+    from plasmatui.inventory.inventory import Inventory
 
 
 class InvalidInventoryFailure(Failure):
@@ -38,7 +39,7 @@ def load_valid_inventory(path: Path) -> Inventory:
     Raises:
         InvalidInventoryFailure: it is invalid; the message lists every error with its location.
     """
-    from plasmatui.inventory.inventory import InventoryError
+    from plasmatui.inventory.diagnostics import InventoryError
     from plasmatui.inventory.loader import load
 
     try:

@@ -105,7 +105,8 @@ def _print_error(message: str, hint: str = "") -> None:
 
 
 def _report_exception(error: Exception) -> int:
-    from plasmatui.client import EngineError, EngineUnreachableError, OtherVersionError
+    from plasmatui.client import EngineError, EngineUnreachableError
+    from plasmatui.client.errors import OtherVersionError
     from plasmatui.paths import NoHomeError
 
     if isinstance(error, OtherVersionError):

@@ -9,12 +9,13 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from plasmatui.cli.commands import DEFAULT_SIM_NODE_COUNT
 from plasmatui.cli.failure import EXIT_USAGE, Failure
 from plasmatui.cli.inventories import InvalidInventoryFailure, load_valid_inventory
-from plasmatui.cli.settings import DEFAULT_SIM_NODE_COUNT, NoInventoryError, Settings, global_inventory_paths
+from plasmatui.cli.settings import NoInventoryError, Settings, global_inventory_paths
 
 if TYPE_CHECKING:
-    from plasmatui.inventory.inventory import Diagnostic
+    from plasmatui.inventory.diagnostics import Diagnostic
     from plasmatui.ui.commands.cli_interface import CliCommands
     from plasmatui.ui.options import EngineClientProtocol, EngineConnector
     from plasmatui.ui.welcome import StartupProblem
@@ -185,8 +186,8 @@ def _check_before_start(path: Path) -> None:
 
 def _sim_connector(path: Path, settings: Settings) -> EngineConnector:
     """Return the function that connects to a simulated rack's engine, which stops when no client is connected."""
-    from plasmatui.client import connect as connect_only
     from plasmatui.client import connect_or_start
+    from plasmatui.client.attach import connect as connect_only
     from plasmatui.paths import engine_paths
 
     async def connect(start: bool) -> EngineClientProtocol:

@@ -8,7 +8,7 @@ import shlex
 from dataclasses import dataclass
 from pathlib import Path
 
-from plasmatui.cli.commands import DEFAULT_SIM_NODE_COUNT as DEFAULT_SIM_NODE_COUNT
+from plasmatui.cli.commands import DEFAULT_SIM_NODE_COUNT
 from plasmatui.cli.failure import EXIT_USAGE, Failure
 from plasmatui.paths import config_dir, engine_paths, is_there
 from plasmatui.paths.remote import Remote

@@ -5,20 +5,24 @@ The names load on first use, so that the help of a command, which needs `errors`
 
 from __future__ import annotations
 
-import importlib.util
+import importlib
 from typing import TYPE_CHECKING
 
+__all__ = ["EngineClient", "EngineError", "EngineUnreachableError", "connect_or_start"]
+
 if TYPE_CHECKING:
-    from plasmatui.client.attach import *  # noqa: F403
+    from plasmatui.client.attach import connect_or_start
+    from plasmatui.client.connection import EngineClient
+    from plasmatui.client.errors import EngineError, EngineUnreachableError
 else:
+    _MODULE_BY_NAME = {
+        "EngineClient": "connection",
+        "EngineError": "errors",
+        "EngineUnreachableError": "errors",
+        "connect_or_start": "attach",
+    }
 
     def __getattr__(name: str) -> object:
-        if name == "__all__":  # for `from plasmatui.client import *`
-            return [each for each in __dir__() if not each.startswith("_")]
-        # `from package import module` asks for an attribute before it looks for the module.
-        if name.startswith("__") or importlib.util.find_spec(f"{__name__}.{name}"):
+        if name not in _MODULE_BY_NAME:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(importlib.import_module(f"{__name__}.attach"), name)
-
-    def __dir__() -> list[str]:
-        return dir(importlib.import_module(f"{__name__}.attach"))
+        return getattr(importlib.import_module(f"{__name__}.{_MODULE_BY_NAME[name]}"), name)

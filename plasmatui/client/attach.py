@@ -10,12 +10,8 @@ from pathlib import Path
 
 from plasmatui.base.own_process_commands import python_module_argv
 from plasmatui.base.users import user_name
-from plasmatui.client.connection import HANDSHAKE_LIMIT as HANDSHAKE_LIMIT
-from plasmatui.client.connection import EngineClient as EngineClient
-from plasmatui.client.errors import NOBODY as NOBODY
-from plasmatui.client.errors import EngineError as EngineError
-from plasmatui.client.errors import EngineUnreachableError as EngineUnreachableError
-from plasmatui.client.errors import OtherVersionError as OtherVersionError
+from plasmatui.client.connection import EngineClient
+from plasmatui.client.errors import NOBODY, EngineUnreachableError, OtherVersionError
 from plasmatui.client.handshake import ask
 from plasmatui.model.greeting import End
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError, agents, engine_paths, make_private

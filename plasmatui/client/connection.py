@@ -22,9 +22,7 @@ import msgspec
 
 from plasmatui import __version__
 from plasmatui.base.users import user_name
-from plasmatui.client.errors import EngineError as EngineError
-from plasmatui.client.errors import EngineUnreachableError as EngineUnreachableError
-from plasmatui.client.errors import OtherVersionError as OtherVersionError
+from plasmatui.client.errors import EngineError, EngineUnreachableError, OtherVersionError
 from plasmatui.client.handshake import FAILURES, ask, read_frame
 from plasmatui.model import wire
 from plasmatui.model.exchange import Exchange

@@ -17,7 +17,8 @@ from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.operations.frozen_inventory_entries import FrozenEntries
 from plasmatui.engine.router_assigned_addresses import RouterAddresses, with_router_addresses
 from plasmatui.engine.state.store import Store
-from plasmatui.inventory.inventory import Inventory, InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.model.event import BmcChanged
 from plasmatui.model.node import BmcState

@@ -16,7 +16,8 @@ from plasmatui.bmc.controller import BmcError, BmcTarget, ChassisFlagsCallback, 
 from plasmatui.bmc.fleet import Fleet, QueryResult
 from plasmatui.engine.backend import Backend
 from plasmatui.engine.interfaces import OpenConsoles
-from plasmatui.inventory.inventory import BmcConsole, Inventory, Ssh
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import BmcConsole, Ssh
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.sections.bmcs import jump_host
 from plasmatui.model import wire

@@ -20,7 +20,8 @@ from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.answer_cache import CachedAnswer
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
-from plasmatui.inventory.inventory import Inventory, InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.redact import Redactor
 from plasmatui.model import wire
 from plasmatui.text import clean_line

@@ -18,8 +18,7 @@ from plasmatui.flake.generated_json import GenerationRecord, read_generation_rec
 from plasmatui.flake.user_flake import FLEET_FILE, convert_old_flake_nix
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import Machine, identify, machines_of
-from plasmatui.pxe.render.kept_defaults import KeptDefaults
-from plasmatui.pxe.render.kept_defaults import read_text_or_empty as read_text_or_empty
+from plasmatui.pxe.render.kept_defaults import KeptDefaults, read_text_or_empty
 from plasmatui.pxe.render.quoting import GENERATED_MARKER
 
 FALLBACK_NIXOS_RELEASE = "26.11"

@@ -11,12 +11,7 @@ from typing import Final
 
 from plasmatui.base.routing import is_loopback, source_ipv4_towards
 from plasmatui.flake.boot_network import with_recorded_network
-from plasmatui.flake.deployed_settings import (
-    has_generated_header,
-    is_generated_flake,
-    read_deployed_flake,
-    read_text_or_empty,
-)
+from plasmatui.flake.deployed_settings import has_generated_header, is_generated_flake, read_deployed_flake
 from plasmatui.flake.generated_json import read_generation_record
 from plasmatui.flake.node_configs import configurable_nodes, nftables_rule_of, services_of
 from plasmatui.inventory.inventory import Inventory, Service
@@ -26,6 +21,7 @@ from plasmatui.pxe.render.kept_defaults import (
     find_kept_defaults,
     firewall_openings_of,
     has_adopted_default,
+    read_text_or_empty,
 )
 
 _COMMENT_RE: Final = re.compile(r"#.*")

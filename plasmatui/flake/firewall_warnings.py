@@ -18,7 +18,7 @@ from plasmatui.inventory.interfaces import IpAddress
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.openings import client_ports, is_store, peer_ports, service_address
 from plasmatui.inventory.ranges import fold
-from plasmatui.inventory.sections.nodes import Places
+from plasmatui.inventory.source import Places
 from plasmatui.remote.ssh_config import SshConfig
 from plasmatui.remote.target import TargetRole, target_of
 from plasmatui.remote.target_settings import find_settings, jump_hosts_of

@@ -9,15 +9,16 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from plasmatui.flake.deployed_settings import is_generated_flake, read_text_or_empty
+from plasmatui.flake.deployed_settings import is_generated_flake
 from plasmatui.inventory.builtin import with_card
 from plasmatui.inventory.checks import Check, Gathered, place_of
 from plasmatui.inventory.fields import Problems
-from plasmatui.inventory.inventory import Inventory, Links, SshEntry
-from plasmatui.inventory.machines import BootWay
-from plasmatui.inventory.sections.nodes import Places
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import BootWay, Links, SshEntry
+from plasmatui.inventory.source import Places
 from plasmatui.pxe.addresses import is_own_dhcp_server, provisioning_address
 from plasmatui.pxe.render.ipxe import RESCUE_PROFILE
+from plasmatui.pxe.render.kept_defaults import read_text_or_empty
 
 _PROFILE_KEYS: Final = frozenset(("disk_layout", "disk_unlock", "build"))
 _ENCRYPTION_RE: Final = re.compile(

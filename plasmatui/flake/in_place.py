@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection
 from pathlib import Path
 
-from plasmatui.flake.deployed_settings import read_text_or_empty
 from plasmatui.flake.edit_detection import GeneratedFileState, state_of
 from plasmatui.flake.generated_json import read_generation_record
 from plasmatui.flake.regeneration import (
@@ -17,6 +16,7 @@ from plasmatui.flake.regeneration import (
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.pxe.render.files import WriteResult, rendered_paths_in, write_rendered_files
+from plasmatui.pxe.render.kept_defaults import read_text_or_empty
 from plasmatui.pxe.render.output import RenderedFile
 
 

@@ -28,9 +28,10 @@ from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVICES
 from plasmatui.inventory.disk_layouts import host_id, layout_of, misfit
 from plasmatui.inventory.interfaces import has_address
-from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
+from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service
+from plasmatui.inventory.machines import SshEntry
 from plasmatui.inventory.openings import Opening, Openings
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.nix.disks.disks import BY_ID_PREFIX
 from plasmatui.pxe.render.ipxe import RESCUE_PROFILE
 from plasmatui.pxe.render.kept_defaults import (

@@ -7,10 +7,11 @@ from collections.abc import Collection
 from typing import Final
 
 from plasmatui.flake.deployed_settings import PLANNED_LAYOUT_MARKER, DeployedFlake, imported_layout_paths
-from plasmatui.inventory.disk_layouts import ALL, layout_of
+from plasmatui.inventory.catalogue import DISK_LAYOUTS
+from plasmatui.inventory.disk_layouts import layout_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.pxe.render.nix_values import to_nix
 
 _DISKS_LIST_RE: Final = re.compile(r"\bdisks = \[[^]]*\]")
@@ -45,7 +46,7 @@ def installed_layout(node: Node, text: str) -> str:
 
 def name_of_layout(text: str) -> str:
     """Return which of our layouts a `disko.nix` imports, or ""."""
-    return next((name for name in ALL if f"disko/{name}.nix" in imported_layout_paths(text)), "")
+    return next((name for name in DISK_LAYOUTS if f"disko/{name}.nix" in imported_layout_paths(text)), "")
 
 
 def layout_notes(inventory: Inventory, nodes: Collection[Node], deployed: DeployedFlake) -> list[str]:

@@ -13,8 +13,9 @@ from plasmatui.flake.node_interfaces import (
     bond_netdev,
     default_route,
 )
-from plasmatui.inventory.inventory import Inventory, Links
-from plasmatui.model.node import Node
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import Links
+from plasmatui.model.node_entry import Node
 from plasmatui.pxe.addresses import StaticAddress
 from plasmatui.pxe.render.nix_values import NixValue
 

@@ -19,7 +19,6 @@ from plasmatui.flake.deployed_settings import (
     is_generated_flake,
     machine_of_configuration,
     read_deployed_flake,
-    read_text_or_empty,
 )
 from plasmatui.flake.edit_detection import (
     CONFLICT_ADVICE,
@@ -39,18 +38,16 @@ from plasmatui.flake.generated_json import (
     read_generation_record,
     write_generation_record,
 )
-from plasmatui.flake.git import GIT_TIMEOUT as GIT_TIMEOUT
 from plasmatui.flake.git import committed_files, track_in_git
-from plasmatui.flake.git import track_moves_in_git as track_moves_in_git  # released under this module
 from plasmatui.flake.node_disks import layout_notes, name_of_layout, wanted_layout
 from plasmatui.flake.user_flake import FLEET_FILE
 from plasmatui.flake.user_modules import unused_module_warnings
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import machines_of, new_names
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.system import EditConflictError
 from plasmatui.pxe.render.files import WriteError, rendered_paths_in, write_rendered_files
-from plasmatui.pxe.render.kept_defaults import find_kept_defaults
+from plasmatui.pxe.render.kept_defaults import find_kept_defaults, read_text_or_empty
 from plasmatui.pxe.render.output import RenderedFile
 from plasmatui.text import clean_line
 from plasmatui.units import join_first_few

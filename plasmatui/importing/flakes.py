@@ -18,7 +18,8 @@ from plasmatui.base.users import user_name
 from plasmatui.importing import hives
 from plasmatui.importing.machine import ImportNotes, ListedMachine, NixosDetails, UnreadableListError
 from plasmatui.inventory import values
-from plasmatui.inventory.inventory import Inventory, Ssh
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import Ssh
 from plasmatui.inventory.nodesets import fold
 from plasmatui.inventory.text.splice import Value
 from plasmatui.model.command import CommandError

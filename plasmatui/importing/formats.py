@@ -33,6 +33,7 @@ from plasmatui.importing.tools import (
     terraform,
     xcat,
 )
+from plasmatui.importing.tools.plain_hives import is_nix, read_nix
 from plasmatui.importing.unread_includes import describe_unread_includes
 from plasmatui.importing.workbooks import read_workbook
 from plasmatui.text import shown
@@ -87,7 +88,7 @@ IMPORT_FORMATS: Final = (
     ImportFormat("RouterOS leases", scans.is_routeros, scans.read_routeros),
     ImportFormat("DHCP reservations", scans.is_reservations, scans.read_reservations),
     ImportFormat("dhcpd.leases", scans.is_dhcpd_leases, scans.read_dhcpd_leases, is_network_scan=True),
-    ImportFormat("Nix", nixfiles.is_nix, nixfiles.read_nix),
+    ImportFormat("Nix", is_nix, read_nix),
     ImportFormat("conserver.cf", monitoring.is_conserver, monitoring.read_conserver),
     ImportFormat("Nagios hosts", monitoring.is_nagios, monitoring.read_nagios),
     ImportFormat("RackTables", hostlists.is_racktables, hostlists.read_racktables),
@@ -211,7 +212,7 @@ def _read_if_flake(place: str, notes: ImportNotes, progress: Callable[[str], Non
     try:
         return read_flake(reference, notes, progress)
     except UnreadableListError as error:
-        if not os.path.isfile(place) or not nixfiles.is_nix(read_source(Path(place))):
+        if not os.path.isfile(place) or not is_nix(read_source(Path(place))):
             raise
         notes.add_remark(f"{error}; only names and addresses that stand in the file are taken")
         return None
@@ -223,7 +224,7 @@ def _read_if_hive(source: SourceFile, notes: ImportNotes, progress: Callable[[st
     Return none for other files, and for a hive that can only be read as text.
     """
     chosen = not notes.chosen_format or any(
-        file_format.read is nixfiles.read_nix for file_format in formats_named(notes.chosen_format)
+        file_format.read is read_nix for file_format in formats_named(notes.chosen_format)
     )
     if not chosen or not nixfiles.may_be_hive(source) or nixfiles.flake_at(source.name):
         return []
@@ -236,7 +237,7 @@ def _read_if_hive(source: SourceFile, notes: ImportNotes, progress: Callable[[st
                 (path := Path(directory, "hive.nix")).write_text(source.text, "utf-8")
             return read_hive(path, source.name, notes, progress)
     except UnreadableListError as error:
-        if nixfiles.is_nix(source):
+        if is_nix(source):
             notes.add_remark(f"{error}; only names and addresses that stand in the file are taken")
         elif not any(file_format.matches(source) for file_format in IMPORT_FORMATS if not file_format.is_loose):
             raise

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from plasmatui.inventory.inventory import Inventory, Links
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import Links
 
 
 def cards_after_boot(inventory: Inventory, name: str, booted: str) -> tuple[str, ...]:

@@ -16,15 +16,16 @@ from pathlib import Path
 from plasmatui.base.hostnames import canonical_host
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT, SERVICES, VENDOR_LOGINS
 from plasmatui.inventory.exposure import Risk, exposure, risks
-from plasmatui.inventory.fields import Problems, close_to
+from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.interfaces import Interface
-from plasmatui.inventory.inventory import BmcEntry, Inventory, Links, Network
-from plasmatui.inventory.machines import BootWay
+from plasmatui.inventory.inventory import Inventory, Network
+from plasmatui.inventory.machines import BmcEntry, BootWay, Links
+from plasmatui.inventory.near import close_to
 from plasmatui.inventory.nodesets import RESERVED_GROUPS
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import Secret, SecretError
 from plasmatui.inventory.sections.bmcs import jump_host
-from plasmatui.inventory.sections.nodes import Places
+from plasmatui.inventory.source import Places
 from plasmatui.units import join_first_few
 
 STABLE_DISKS = ("/dev/disk/by-id/", "/dev/disk/by-path/", "/dev/mapper/", "/dev/md/")

@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
-from plasmatui.inventory.inventory import Inventory, InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.renames import machines_of
 from plasmatui.inventory.secret_paths import node_secrets

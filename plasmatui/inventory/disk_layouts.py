@@ -9,14 +9,11 @@ from __future__ import annotations
 
 import hashlib
 
-from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 
 MOST_DISKS = {"single": 1, "lvm": 1, "luks": 1}
 FEWEST_DISKS = {"raid1": 2}
-
-ALL = DISK_LAYOUTS
 
 
 def layout_of(inventory: Inventory, node: Node) -> str:

@@ -6,10 +6,11 @@ import re
 from collections.abc import Callable, Collection, Sequence
 from typing import TypeVar
 
-from plasmatui.inventory.inventory import Diagnostic, Place
-from plasmatui.inventory.near import close_to as close_to
-from plasmatui.inventory.text.tree import Mapping, Node, Scalar, shown
+from plasmatui.inventory.diagnostics import Diagnostic, Place
+from plasmatui.inventory.near import close_to
+from plasmatui.inventory.text.tree import Mapping, Node, Scalar
 from plasmatui.inventory.text.tree import Sequence as Items
+from plasmatui.text import shown
 
 T = TypeVar("T")
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 
 OVER_SSH, ON_CONSOLE = "ssh", "console"
 

@@ -11,12 +11,11 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, unquote
 
-from plasmatui.inventory.diagnostics import Diagnostic, InventoryError, Place
+from plasmatui.inventory.diagnostics import Diagnostic
 from plasmatui.inventory.interfaces import Interface
 from plasmatui.inventory.machines import (
     BmcConsole,
     BmcEntry,
-    Bond,
     Booting,
     BootWay,
     ConfigurationEntry,
@@ -30,13 +29,7 @@ from plasmatui.inventory.machines import (
 )
 from plasmatui.inventory.secrets import Secret, secrets_in
 from plasmatui.inventory.windows import Window
-from plasmatui.model.node import Node
-
-__all__ = [  # scripts import all of them from here
-    "BUILTIN", "DEFAULT_LOADERS", "NO_UNIT", "Access", "BmcConsole", "BmcEntry", "Bond", "Diagnostic", "Inventory",
-    "InventoryError", "Links", "LogSource", "Network", "OwnCommand", "Place", "Policy", "PowerCommands", "Profile",
-    "Pxe", "Service", "SharedStore", "Ssh", "SshEntry", "Tftp",
-]  # fmt: skip
+from plasmatui.model.node_entry import Node
 
 
 @dataclass(frozen=True)

@@ -8,8 +8,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from plasmatui.inventory import builtin, fields, values
+from plasmatui.inventory.diagnostics import Diagnostic, InventoryError, Place
 from plasmatui.inventory.fields import Problems, Section, describe, text
-from plasmatui.inventory.inventory import Diagnostic, Inventory, InventoryError, Place
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import MOST_NODES
 from plasmatui.inventory.sections.bmcs import (
     DEFAULT_KEYS,
@@ -23,18 +24,13 @@ from plasmatui.inventory.sections.install import read_install
 from plasmatui.inventory.sections.nodes import NodeReader
 from plasmatui.inventory.sections.own import read_actions, read_hooks
 from plasmatui.inventory.sections.policy import read_policy
-from plasmatui.inventory.sections.pxe import DHCP_SERVERS, LOG_FORMATS, TFTP_SERVERS, read_logs, read_networks, read_pxe
+from plasmatui.inventory.sections.pxe import read_logs, read_networks, read_pxe
 from plasmatui.inventory.sections.render import read_render
 from plasmatui.inventory.sections.services import read_profiles, read_services
 from plasmatui.inventory.sections.ssh import SSH_KEYS, read_ssh
 from plasmatui.inventory.source import Places, Source
 from plasmatui.inventory.text.counting import YAML_VALUES, line_past
 from plasmatui.inventory.text.tree import Node, Scalar, parse, position
-
-__all__ = [  # scripts import some from here that `pxe` defines
-    "CLUSTER_KEYS", "DHCP_SERVERS", "LARGEST_FILE", "LOG_FORMATS", "TFTP_SERVERS", "TOP_KEYS", "VERSION", "Reading",
-    "decode", "load", "read", "read_text",
-]  # fmt: skip
 
 VERSION = 1
 LARGEST_FILE = 16 * 1024 * 1024

@@ -14,8 +14,9 @@ from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, collapse_addresses
 
 from plasmatui.base.routing import as_ipv4
-from plasmatui.inventory.inventory import Inventory, Links, Service, SshEntry
-from plasmatui.model.node import Node
+from plasmatui.inventory.inventory import Inventory, Service
+from plasmatui.inventory.machines import Links, SshEntry
+from plasmatui.model.node_entry import Node
 
 Sources = tuple[IPv4Network, ...]
 

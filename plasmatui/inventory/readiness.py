@@ -10,7 +10,7 @@ from plasmatui.inventory.checks import Check, Gathered, place_of
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import key_store
-from plasmatui.inventory.sections.nodes import Places
+from plasmatui.inventory.source import Places
 
 PROGRAMS = ("nix", "nixos-anywhere")
 

@@ -18,7 +18,8 @@ import msgspec
 from msgspec.structs import force_setattr
 
 from plasmatui.base.hostnames import canonical_host
-from plasmatui.inventory.inventory import Inventory, SshEntry
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import SshEntry
 
 HARDWARE: Final = ("mac", "bmc", "disk")
 

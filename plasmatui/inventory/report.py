@@ -8,8 +8,9 @@ from pathlib import Path
 
 from plasmatui.inventory import catalogue
 from plasmatui.inventory.checks import CHECKS, CLUSTER_ACCESS, CREDENTIALS, FIRMWARE, Check
+from plasmatui.inventory.diagnostics import Diagnostic, InventoryError
 from plasmatui.inventory.fields import Problems
-from plasmatui.inventory.inventory import Diagnostic, Inventory, InventoryError
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import read, read_text
 from plasmatui.inventory.ranges import ENGINE_NODES, fold
 from plasmatui.inventory.readiness import OPERATIONS

@@ -15,15 +15,8 @@ from msgspec.structs import replace
 
 from plasmatui import __version__
 from plasmatui.journal.format1_steps import known_step, upgrade_node_record
-from plasmatui.model.operation import (
-    RECORD_FORMAT,
-    NodeRecord,
-    OperationRecord,
-    Order,
-    Pace,
-    StepRecord,
-    UnknownOrder,
-)
+from plasmatui.model.operation import RECORD_FORMAT, NodeRecord, OperationRecord, Order, Pace, UnknownOrder
+from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, StepResult
 
 DECODE_ERRORS = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)

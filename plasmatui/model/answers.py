@@ -11,7 +11,8 @@ from plasmatui.model.event import AuditLine, EventLine
 from plasmatui.model.exchange import Exchanges
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem, Replication, Trend
-from plasmatui.model.node import ConsoleState, Node, NodeState
+from plasmatui.model.node import ConsoleState, NodeState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NodeRecord, OperationRecord, OperationSummary, Plan
 from plasmatui.model.past import FaultHistory, Past
 from plasmatui.model.power_report import RestorePolicy

@@ -18,7 +18,7 @@ import msgspec
 
 from plasmatui.base.hostnames import canonical_host, short_host_name
 from plasmatui.model.facts import Identity, NodeFacts
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 
 FINDING: Final = "identity-mismatch"
 

@@ -8,7 +8,6 @@ from plasmatui.model.diagnosis import Cause
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, SystemKind
 from plasmatui.model.life_signs import LifeSigns
-from plasmatui.model.node_entry import Node as Node
 from plasmatui.model.parts import Part
 from plasmatui.model.step import Effect
 from plasmatui.model.typist import Typist

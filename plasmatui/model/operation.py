@@ -31,13 +31,10 @@ from plasmatui.model.orders.update import RebootOrder as RebootOrder
 from plasmatui.model.orders.update import RollbackOrder as RollbackOrder
 from plasmatui.model.orders.update import UpdateOrder as UpdateOrder
 from plasmatui.model.position import NodePosition
-from plasmatui.model.step import PhaseRecord
-from plasmatui.model.step import Step as Step
-from plasmatui.model.step import StepRecord as StepRecord
+from plasmatui.model.step import PhaseRecord, Step, StepRecord
 from plasmatui.model.system import Disk
 from plasmatui.model.why_off import OffReason
-from plasmatui.model.words import OperationState, Power
-from plasmatui.model.words import StepResult as StepResult
+from plasmatui.model.words import OperationState, Power, StepResult
 
 
 class UnknownOrder(msgspec.Struct, frozen=True, tag="unknown"):

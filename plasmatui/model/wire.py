@@ -15,7 +15,7 @@ from plasmatui.model.activity import AskActivity as AskActivity
 from plasmatui.model.answers import *
 from plasmatui.model.checks import *
 from plasmatui.model.exchange import Exchange
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.past import *
 from plasmatui.model.protocol import MAX_ANSWER as MAX_ANSWER
 from plasmatui.model.protocol import MAX_FRAME as MAX_FRAME

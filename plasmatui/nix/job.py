@@ -26,7 +26,6 @@ from typing import Final
 import msgspec
 
 from plasmatui.base import sent_commands
-from plasmatui.base.files import write_atomic
 from plasmatui.base.pidfd import open_pidfd
 from plasmatui.decoding import prepare_decoding
 from plasmatui.model.command import CommandError
@@ -362,6 +361,3 @@ def _read_range(path: Path, begin: int, end: int) -> bytes:
             return file.read(end - begin)
     except FileNotFoundError:
         return b""
-
-
-write_whole = write_atomic  # released under this module

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.base import logouts
-from plasmatui.base.logouts import OWN_CGROUP_PATH as OWN_CGROUP_PATH  # released under this module
 
 SYSTEM_MANAGER_SOCKET: Final = Path("/run/systemd/private")
 

@@ -15,7 +15,9 @@ from plasmatui.bmc.controller import BmcError, BmcTarget, Controller
 from plasmatui.bmc.fallback_controller import NO_FALLBACK_ERRORS
 from plasmatui.bmc.ipmi.controller import IpmiController
 from plasmatui.bmc.protocol_detection import RedfishService
-from plasmatui.bmc.redfish.certificates import PresentedCertificate as PresentedCertificate
+from plasmatui.bmc.redfish.certificates import (
+    PresentedCertificate as PresentedCertificate,  # `cli` may not import `bmc`
+)
 from plasmatui.bmc.redfish.certificates import fetch_certificate
 from plasmatui.bmc.redfish.controller import RedfishController
 from plasmatui.bmc.redfish.parse import HOST_INTERFACE_LABEL, text_at
@@ -29,10 +31,12 @@ from plasmatui.inventory.sections.bmcs import jump_host
 from plasmatui.model.bmc import FruField
 from plasmatui.model.command import CommandError
 from plasmatui.model.words import Power
-from plasmatui.offline.search_targets import MAX_SEARCH_ADDRESSES as MAX_SEARCH_ADDRESSES
-from plasmatui.offline.search_targets import BmcSearchTarget, host_and_port, resolve_host
-from plasmatui.offline.search_targets import SearchTargetError as SearchTargetError
-from plasmatui.offline.search_targets import expand_networks as expand_networks
+from plasmatui.offline.search_targets import (
+    BmcSearchTarget,
+    SearchTargetError,
+    host_and_port,
+    resolve_host,
+)
 from plasmatui.trace import unexpected_answers
 
 MAX_PARALLEL_PROBES: Final = 64

@@ -8,7 +8,7 @@ from typing import Final
 from plasmatui.inventory.checks import Check, place_of
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.inventory.sections.nodes import Places
+from plasmatui.inventory.source import Places
 from plasmatui.paths import NoHomeError, engine_paths
 from plasmatui.remote.installed_host_keys import HostKeyFile
 

@@ -10,9 +10,9 @@ from plasmatui.base import process
 from plasmatui.base.proxies import proxy_hint
 from plasmatui.inventory import placeholders
 from plasmatui.inventory.inventory import Inventory, OwnCommand
-from plasmatui.model.operation import NodePlan, Order, Step
+from plasmatui.model.operation import NodePlan, Order
 from plasmatui.model.orders.own import OwnOrder
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.nix.output_lines import OutputLineSplitter, display_line
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeFailedError

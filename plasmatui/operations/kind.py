@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, Protocol, TypeVar
 
-from plasmatui.model.operation import NodePlan, Order, Step
-from plasmatui.model.step import with_phases
+from plasmatui.model.operation import NodePlan, Order
+from plasmatui.model.step import Step, with_phases
 from plasmatui.operations.runner.interfaces import GuardJudgement, RaftAbsence
 
 if TYPE_CHECKING:

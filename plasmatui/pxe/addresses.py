@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv4Interface
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.pxe.builtin.status import DhcpMode, last_status
 
 

@@ -21,7 +21,7 @@ from asyncssh.kex import get_kex_algs
 from asyncssh.mac import get_mac_algs
 
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.paths import agents
 from plasmatui.remote import host_key_settings, login_keys

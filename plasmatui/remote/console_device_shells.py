@@ -10,7 +10,7 @@ from typing import Any, Final
 import asyncssh
 
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.remote import login_keys
 from plasmatui.remote.connection_errors import explain_connect_error

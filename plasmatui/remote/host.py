@@ -21,7 +21,7 @@ from plasmatui.base import sent_commands
 from plasmatui.base.quoting import quote_for_login_shell
 from plasmatui.base.routing import source_ipv4_towards
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
-from plasmatui.model.facts import BOOT_ID as BOOT_ID  # released under this module
+from plasmatui.model.facts import BOOT_ID
 from plasmatui.remote import file_copy_commands
 from plasmatui.remote.channel import LiveInput, OutputCallback, OutputCollector, RunningProgram
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure

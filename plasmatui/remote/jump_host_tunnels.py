@@ -12,7 +12,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.remote.connection_opener import ConnectionOpener
 from plasmatui.remote.jump_hosts import JumpHost

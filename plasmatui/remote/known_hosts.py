@@ -11,17 +11,9 @@ from typing import Any
 import asyncssh
 
 from plasmatui.base.files import change_stamp_of
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError
-from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.text import clean_line
-
-__all__ = [
-    "HostKeyFile",
-    "KnownHosts",
-    "change_stamp_of",
-    "default_known_hosts",
-]  # scripts import two of them from here
 
 
 def default_known_hosts(ssh: Ssh) -> tuple[Path, ...]:

@@ -12,14 +12,12 @@ from typing import Final
 import asyncssh
 
 from plasmatui.base.quoting import quote_for_login_shell
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError, CommandStream
 from plasmatui.remote.channel import CLOSE_TIMEOUT
-from plasmatui.remote.connection_opener import AT_ONCE, CONNECT_LIMIT, KEEPALIVE, ConnectionOpener
-from plasmatui.remote.target import other_host_target, split_host
+from plasmatui.remote.connection_opener import CONNECT_LIMIT, ConnectionOpener
+from plasmatui.remote.target import other_host_target
 from plasmatui.text import clean_line, decode
-
-__all__ = ["AT_ONCE", "CONNECT_LIMIT", "KEEPALIVE", "Connections", "HostCommands", "split_host"]
 
 _MAX_BUFFERED_BYTES: Final = 1 << 20
 _STDERR_TAIL_BYTES: Final = 4096

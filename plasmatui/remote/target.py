@@ -6,7 +6,8 @@ import enum
 from dataclasses import dataclass, field, replace
 
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
-from plasmatui.inventory.inventory import Inventory, SshEntry
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import SshEntry
 from plasmatui.model.command import CommandError
 from plasmatui.remote.ssh_config import HostSettings
 

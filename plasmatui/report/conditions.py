@@ -17,6 +17,7 @@ from plasmatui.model.operation import (
     BootOrder,
     NodeRecord,
     OperationRecord,
+    order_words,
 )
 from plasmatui.model.order import traits_of
 from plasmatui.model.parts import Verdict
@@ -25,7 +26,7 @@ from plasmatui.model.step import Phase
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Stage
 from plasmatui.report import glyphs
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.operation import is_queued, order_words
+from plasmatui.report.operation import is_queued
 
 
 class Condition(StrEnum):

@@ -17,8 +17,6 @@ from msgspec.structs import replace
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.diagnosis import Cause, diagnose
-from plasmatui.model.evidence import BOOT as BOOT  # released under this module
-from plasmatui.model.evidence import NETWORK_ATTEMPT as NETWORK_ATTEMPT  # released under this module
 from plasmatui.model.evidence import (
     OF_QUORUM,
     end_of_boot,
@@ -37,7 +35,8 @@ from plasmatui.model.health import (
 )
 from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
-from plasmatui.model.node import Node, NodeState, PlanCheck
+from plasmatui.model.node import NodeState, PlanCheck
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import BootOrder, OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.repairs import (
@@ -51,13 +50,11 @@ from plasmatui.model.repairs import (
     TREATMENTS,
     UNDRAIN,
 )
-from plasmatui.model.repairs import RESCUE as RESCUE  # released under this module
 from plasmatui.model.retry_evidence import allows_undrain, unread_changes
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, Power, Severity
 from plasmatui.report.failure_cause import failures_behind_finding
 from plasmatui.report.merged_steps import merge_steps
-from plasmatui.report.merged_steps import merge_steps as merged  # noqa: F401 - released here
 from plasmatui.report.operation import is_queued
 from plasmatui.report.operation_next_steps import (
     command_step,

@@ -6,7 +6,8 @@ import time
 from collections.abc import Iterable
 
 from plasmatui.model.health import GroupState
-from plasmatui.model.node import Node, NodeState, StageState
+from plasmatui.model.node import NodeState, StageState
+from plasmatui.model.node_entry import Node
 from plasmatui.report.conditions import NodeProgress
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.node_summary import node_status

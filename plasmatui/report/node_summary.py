@@ -22,7 +22,6 @@ from plasmatui.report.conditions import (
 )
 from plasmatui.report.fault_text import build_fault_text
 from plasmatui.report.faults import fault_label, faults_to_show, serials_of
-from plasmatui.report.faults import finding_title as words_of  # noqa: F401 - released here
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Cell
 from plasmatui.report.operation import (

@@ -10,14 +10,9 @@ import msgspec
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.messages import group_messages
-from plasmatui.model.operation import (
-    NodeRecord,
-    OperationRecord,
-    StepRecord,
-)
-from plasmatui.model.operation import order_words as order_words
+from plasmatui.model.operation import NodeRecord, OperationRecord, order_words
 from plasmatui.model.repairs import ACTIONS
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, StepRecord
 from plasmatui.model.words import OperationState, StepResult, with_node, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.finding import evidence_beyond

@@ -5,8 +5,9 @@ from __future__ import annotations
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.answers import PendingPlan
+from plasmatui.model.operation import order_words
 from plasmatui.model.progress import rounded_time
-from plasmatui.report.operation import order_words, without_store_paths
+from plasmatui.report.operation import without_store_paths
 
 MAX_NODE_SET_CHARS = 24
 """A node set of this many characters or more is shown as a count, such as `12 nodes`."""

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.operation import NodePlan, Order, Pace, Plan, Step, UnknownOrder
+from plasmatui.model.operation import NodePlan, Order, Pace, Plan, UnknownOrder
+from plasmatui.model.step import Step
 from plasmatui.model.words import without_node
 from plasmatui.report.lines import TextLine, TextPart, text_line
 

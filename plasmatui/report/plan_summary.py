@@ -20,6 +20,7 @@ from plasmatui.model.operation import (
     RebootOrder,
     RecoverOrder,
     RollbackOrder,
+    order_words,
 )
 from plasmatui.model.order import traits_of
 from plasmatui.model.orders import ORDERS
@@ -30,7 +31,6 @@ from plasmatui.model.words import PowerAction, without_node
 from plasmatui.report import plan_details
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.operation import order_words
 from plasmatui.report.plan_details import Row
 
 _POWER_VERBS = {

@@ -20,7 +20,7 @@ from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.messages import group_messages
 from plasmatui.model.next_step import NextStep, Wait
 from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeState, StageState
-from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.operation import NodeRecord, OperationRecord, order_words
 from plasmatui.model.parts import PartKind, Verdict
 from plasmatui.model.step import Phase
 from plasmatui.model.units_down import UnitsDown
@@ -49,7 +49,6 @@ from plasmatui.report.operation import (
     further_evidence,
     group_by_failure_reason,
     operation_name,
-    order_words,
     question_text,
     remedy_in_operation,
     running_step,

@@ -9,7 +9,8 @@ from collections.abc import Iterable
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.health import GroupState
 from plasmatui.model.nixos_version import parse_version
-from plasmatui.model.node import Node, NodeState
+from plasmatui.model.node import NodeState
+from plasmatui.model.node_entry import Node
 from plasmatui.text import clean_line
 
 _SHORT_REVISION_CHARS = 7

@@ -24,9 +24,9 @@ from plasmatui.inventory.secret_paths import (
     secret_paths,
 )
 from plasmatui.inventory.text import document, layout, tree
-from plasmatui.inventory.text.edit import Edit, EditError, checked
+from plasmatui.inventory.text.edit import Edit, checked
 from plasmatui.inventory.text.plain import read_plain
-from plasmatui.inventory.text.splice import Value, flow
+from plasmatui.inventory.text.splice import EditError, Value, flow
 from plasmatui.inventory.text.tree import Node, Scalar, parse
 from plasmatui.paths import engine_paths, is_there, make_directory, make_private, portable, site_known_hosts
 from plasmatui.setup.environment_file import EnvironmentFile

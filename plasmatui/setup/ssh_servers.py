@@ -17,7 +17,7 @@ from typing import Final
 
 from plasmatui.base import process
 from plasmatui.inventory import values
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.nix.network_to_inventory import ConvertedNetwork, network_as_interfaces
 from plasmatui.nix.running_network import READ_NETWORK_ARGV, parse_network
 from plasmatui.remote.known_hosts import default_known_hosts

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Protocol, overload
 from msgspec import Struct
 from msgspec.structs import replace
 
-from plasmatui.client import connect, connect_or_start
+from plasmatui.client import connect_or_start
+from plasmatui.client.attach import connect
 from plasmatui.model import wire
 from plasmatui.model.operation import Plan
 from plasmatui.paths import engine_paths

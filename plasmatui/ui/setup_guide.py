@@ -85,7 +85,7 @@ class SetupGuideLine(Line):
         return context.role.covers(Role.ADMIN) and not context.read_only
 
     def _find_missing(self, path: Path) -> MissingPrerequisites:
-        from plasmatui.inventory.inventory import InventoryError
+        from plasmatui.inventory.diagnostics import InventoryError
         from plasmatui.inventory.loader import load
         from plasmatui.setup.missing_prerequisites import MissingPrerequisites, find_missing_prerequisites
 

@@ -17,10 +17,10 @@ from plasmatui.model.operation import (
     RollbackOrder,
     UndrainOrder,
     UpdateOrder,
+    order_words,
 )
 from plasmatui.model.words import BmcStatus, Health
 from plasmatui.report.lines import TextPart
-from plasmatui.report.operation import order_words
 from plasmatui.ui.lines import Line
 from plasmatui.ui.operations.node_lookup import active_operation_by_node
 

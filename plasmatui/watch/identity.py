@@ -11,7 +11,7 @@ import msgspec
 
 from plasmatui.base.hostnames import canonical_host, short_host_name
 from plasmatui.model.boot import Signal, SignalKind, UnknownClient
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 
 MAX_LEASES_PER_ADDRESS = 8
 """Most leases that are remembered per address."""

@@ -20,8 +20,9 @@ import msgspec
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.operation import Step
+from plasmatui.model.step import Step
 from plasmatui.text import last_lines
+from plasmatui.units import join_first_few
 from plasmatui.workloads.programs import ClusterToolRunner, decode_list_item
 from plasmatui.workloads.workload import (
     OUR_CORDON_NAME,
@@ -31,7 +32,6 @@ from plasmatui.workloads.workload import (
     WorkloadBlocker,
     make_drain_and_undrain_steps,
     require_known_facts,
-    some,
 )
 
 if TYPE_CHECKING:
@@ -223,7 +223,7 @@ class CephWorkload:
         if cluster.daemons_without_host:
             return (
                 WorkloadBlocker(
-                    f"`ceph node ls` does not say on which host {some(cluster.daemons_without_host)} runs, "
+                    f"`ceph node ls` does not say on which host {join_first_few(cluster.daemons_without_host)} runs, "
                     "so that could be "
                     f"{fold(nodes)}"
                 ),

@@ -14,8 +14,9 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.node import NodeState
 from plasmatui.model.step import Effect, Step
 from plasmatui.model.words import Power
+from plasmatui.units import join_first_few
 from plasmatui.workloads.registry import ClusterWorkload, WorkloadRegistry
-from plasmatui.workloads.workload import WorkloadError, some
+from plasmatui.workloads.workload import WorkloadError
 
 OUTAGE_DETECTION_SECONDS: Final = 60.0
 """Seconds until a cluster has noticed that a node is gone: Kubernetes waits 50 (node-monitor-grace-period), Ceph 20
@@ -189,7 +190,7 @@ def _merge_objections(found: Collection[WorkloadObjection]) -> WorkloadObjection
         return None
     services = dict.fromkeys(name for each in found for name in each.services)
     texts = dict.fromkeys(each.text for each in found)
-    return WorkloadObjection(some(texts, 2), any(each.is_permanent for each in found), tuple(services))
+    return WorkloadObjection(join_first_few(texts, 2), any(each.is_permanent for each in found), tuple(services))
 
 
 def _summarise_cluster(facts_by_node: Mapping[str, WorkloadFacts]) -> str:
@@ -198,4 +199,6 @@ def _summarise_cluster(facts_by_node: Mapping[str, WorkloadFacts]) -> str:
         return ""
     not_ready = [f"{node} ({each.state})" for node, each in facts_by_node.items() if not each.ready or each.cordoned]
     counts = f"{sum(bool(each.ready) for each in facts_by_node.values())} of {len(facts_by_node)} nodes ready"
-    return f"{next(iter(facts_by_node.values())).service}: {counts}" + (f"; {some(not_ready)}" if not_ready else "")
+    return f"{next(iter(facts_by_node.values())).service}: {counts}" + (
+        f"; {join_first_few(not_ready)}" if not_ready else ""
+    )

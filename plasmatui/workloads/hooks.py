@@ -11,8 +11,7 @@ from typing import Final
 from plasmatui.inventory import placeholders
 from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.text import clean_line
 from plasmatui.trace import private
 from plasmatui.workloads.workload import WorkloadBlocker, WorkloadError

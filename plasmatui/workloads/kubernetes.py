@@ -20,8 +20,9 @@ import msgspec
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.operation import Step
+from plasmatui.model.step import Step
 from plasmatui.text import clean_line, last_lines
+from plasmatui.units import join_first_few
 from plasmatui.workloads.kubeapi import (
     CORDON_ANNOTATION,
     KubernetesNode,
@@ -43,7 +44,6 @@ from plasmatui.workloads.workload import (
     make_drain_and_undrain_steps,
     read_cached,
     require_known_facts,
-    some,
 )
 
 if TYPE_CHECKING:
@@ -318,7 +318,7 @@ class KubernetesWorkload:
         if remaining or has_other_taker or schedulable.isdisjoint(leaving_nodes) or is_single_node:
             return ()
         missing = [name for name, node in listed.items() if name not in leaving_nodes and not node.is_ready]
-        why = f" ({some(missing)} NotReady)" if missing else ""
+        why = f" ({join_first_few(missing)} NotReady)" if missing else ""
         return (
             WorkloadBlocker(
                 f"without {fold(leaving_nodes)} no node could run pods{why}", not (missing or out_of_service)
@@ -463,7 +463,9 @@ def _why_budget_blocks(pod: Pod, budgets: _Budgets) -> str:
     """Return why the API server is likely to refuse an eviction, "" if it is not. A pending pod needs no budget."""
     own = budgets.covering(pod) if pod.status.phase != "Pending" else []
     if len(own) > 1:
-        return f"cannot be evicted, because it has several budgets: {some([each.metadata.name for each in own])}"
+        return (
+            f"cannot be evicted, because it has several budgets: {join_first_few([each.metadata.name for each in own])}"
+        )
     return f"is blocked by its {own[0]}" if own and own[0].blocks_eviction(pod) else ""
 
 

@@ -20,12 +20,12 @@ from plasmatui.cluster.vms import VM_SERVICE, MigrationStatus, Vm, VmList, VmMov
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Work
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.remote.units import read_unit
+from plasmatui.units import join_first_few
 from plasmatui.workloads.preview import DrainPreview
-from plasmatui.workloads.workload import WorkloadBlocker, WorkloadError, first_work_items, some
+from plasmatui.workloads.workload import WorkloadBlocker, WorkloadError, first_work_items
 
 if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
@@ -203,7 +203,7 @@ class PlasmaVmcDrain:
         if (placeless and (signs or running is None)) or (
             signs and time.monotonic() - self._last_change_at >= VM_COUNT_LAG_SECONDS
         ):
-            text = (placeless or "no VM is listed on the node") + (f"; it has {some(signs)}" if signs else "")
+            text = (placeless or "no VM is listed on the node") + (f"; it has {join_first_few(signs)}" if signs else "")
             raise WorkloadError(
                 text,
                 "Migrate or stop its VMs by hand, then drain it again.",
@@ -282,7 +282,7 @@ def _vm_label(vm: Vm) -> str:
 
 def _describe_vms_without_node(vm_list: VmList) -> str:
     ids = [vm.id for vm in vm_list.vms if vm.uses_resources and not vm_list.nodes_by_vm.get(vm.id)]
-    return f"the list of VMs does not say where these run: {some(ids)}" if ids else ""
+    return f"the list of VMs does not say where these run: {join_first_few(ids)}" if ids else ""
 
 
 class FiberLbWorkload:

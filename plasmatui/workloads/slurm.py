@@ -16,8 +16,9 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.ranges import expand
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.operation import Step
+from plasmatui.model.step import Step
 from plasmatui.text import clean_line, decode
+from plasmatui.units import join_first_few
 from plasmatui.workloads.programs import ClusterToolRunner
 from plasmatui.workloads.workload import (
     OUR_CORDON_NAME,
@@ -29,7 +30,6 @@ from plasmatui.workloads.workload import (
     first_work_items,
     make_drain_and_undrain_steps,
     require_known_facts,
-    some,
 )
 
 if TYPE_CHECKING:
@@ -158,7 +158,7 @@ class SlurmWorkload:
         found = {node: require_known_facts(facts) for node, facts in facts_by_node.items()}
         return tuple(
             WorkloadBlocker(
-                f"{node} is running {some(facts.work, 1)}; a drain will wait for its jobs", is_permanent=True
+                f"{node} is running {join_first_few(facts.work, 1)}; a drain will wait for its jobs", is_permanent=True
             )
             for node, facts in found.items()
             if is_abrupt and facts.count and listing.member_by_node[node].is_responding

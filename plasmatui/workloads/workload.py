@@ -13,8 +13,7 @@ from typing import Any, Final, Generic, Protocol, TypeVar
 from plasmatui.base.hostnames import canonical_host, short_host_name
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.text import clean_line
 from plasmatui.units import join_first_few
 
@@ -265,7 +264,8 @@ class ClusterMembership:
         name, kind = self._service.name, self._service.kind
         if not unknown_members:
             return WorkloadFacts(name, now, kind, ready=False, status="not a member", count=0)
-        problem = f"{name} does not list {node}. It lists {some(unknown_members)}, which the inventory does not have"
+        listed = join_first_few(unknown_members)
+        problem = f"{name} does not list {node}. It lists {listed}, which the inventory does not have"
         remedy = f"Give the node the name or the address that {name} has for it, or take {name} out of its profile."
         return WorkloadFacts(name, now, kind, problem=clean_line(problem, 300), remedy=remedy)
 
@@ -280,9 +280,6 @@ def require_known_facts(facts: WorkloadFacts) -> WorkloadFacts:
 def first_work_items(items: Sequence[str]) -> tuple[str, ...]:
     """Return the first items of work as clean text."""
     return tuple(clean_line(item, 200) for item in items[:MAX_WORK_ITEMS_SHOWN])
-
-
-some = join_first_few  # released under this name
 
 
 def make_drain_and_undrain_steps(

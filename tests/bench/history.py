@@ -20,7 +20,8 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from unittest import mock
 
-from plasmatui.client import EngineClient, connect
+from plasmatui.client import EngineClient
+from plasmatui.client.attach import connect
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.engine.consoles import recording_segments
 from plasmatui.engine.engine import Engine

@@ -22,7 +22,8 @@ from plasmatui import __version__
 from plasmatui.engine.boots.log_followers import MAX_LINES_PER_PUSH
 from plasmatui.model import wire
 from plasmatui.model.boot import LogLine
-from plasmatui.model.node import BmcState, ConsoleState, Node, NodeState, PowerState
+from plasmatui.model.node import BmcState, ConsoleState, NodeState, PowerState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power
 from plasmatui.paths import engine_paths, make_private
 

@@ -13,8 +13,8 @@ from plasmatui.engine.operations.step_logs import StepLogs
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.journal.sqlite import SqliteJournal
-from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder, Step
-from plasmatui.model.step import Effect
+from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.words import OperationState
 from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
 from plasmatui.nix.output_lines import OutputLineSplitter, display_line

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import yaml
 
-from plasmatui.inventory.inventory import Ssh, SshEntry
+from plasmatui.inventory.machines import Ssh, SshEntry
 from plasmatui.remote.hosts import Hosts
 from tests.bench.consoles import stop_engine
 from tests.bench.report import Figure, LagProbe, Report, median, own_cpu, percentile, timed

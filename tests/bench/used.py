@@ -15,8 +15,9 @@ from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.ranges import fold
 from plasmatui.journal.sqlite import SqliteJournal
-from plasmatui.model.operation import RECORD_FORMAT, NodeRecord, OperationRecord, Pace, StepRecord, UpdateOrder
+from plasmatui.model.operation import RECORD_FORMAT, NodeRecord, OperationRecord, Pace, UpdateOrder
 from plasmatui.model.rows import tally_of
+from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.paths import engine_paths
 

@@ -16,7 +16,7 @@ from plasmatui.inventory.inventory import Inventory, LogSource
 from plasmatui.journal.boots import BootJournal
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.boot import Signal
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.watch.identity import identity_of
 from plasmatui.watch.parsers import make_parser
 from plasmatui.watch.timeline import BootTimelineBuilder

@@ -16,14 +16,16 @@ from types import SimpleNamespace
 from typing import Never, cast
 
 from plasmatui.bmc.controller import BmcError, Controller
-from plasmatui.inventory.inventory import BmcEntry, Inventory, Policy
+from plasmatui.inventory.inventory import Inventory, Policy
+from plasmatui.inventory.machines import BmcEntry
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device, SelEntry
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import BmcChanged, ConsoleChanged, Event, Payload, PowerSeen
 from plasmatui.model.facts import Identity
-from plasmatui.model.node import BmcState, ConsoleState, Node
+from plasmatui.model.node import BmcState, ConsoleState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.power_report import PowerReport
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction, Stage
 from plasmatui.operations.runner.interfaces import (

@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.model.boot import BootTimeline, SignalKind, StageSpan
-from plasmatui.model.operation import StepRecord
+from plasmatui.model.step import StepRecord
 from plasmatui.model.words import Stage, StepResult
 from plasmatui.operations.power.boot_after_command import boot_started_by, remember_current_boot
 from plasmatui.operations.runner.node_work import NodeWork

@@ -7,7 +7,8 @@ from dataclasses import replace
 
 from plasmatui.bmc.controller import BmcTarget, target_of
 from plasmatui.engine.hardware_backend import make_devices
-from plasmatui.inventory.inventory import BmcConsole, BmcEntry, Inventory, PowerCommands
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import BmcConsole, BmcEntry, PowerCommands
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.event import BmcChanged, Event

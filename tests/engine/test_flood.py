@@ -18,7 +18,7 @@ from plasmatui.inventory.inventory import Inventory, LogSource
 from plasmatui.journal import sqlite
 from plasmatui.journal.boots import BootJournal
 from plasmatui.journal.sqlite import SqliteJournal
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import Stage
 from plasmatui.watch.identity import identity_of
 from plasmatui.watch.timeline import BootTimelineBuilder

@@ -12,7 +12,9 @@ import msgspec
 import pytest
 
 from plasmatui import __version__
-from plasmatui.client import EngineClient, OtherVersionError, end_other
+from plasmatui.client import EngineClient
+from plasmatui.client.attach import end_other
+from plasmatui.client.errors import OtherVersionError
 from plasmatui.client.handshake import ask, read_frame
 from plasmatui.model import wire
 from plasmatui.model.greeting import End, Engine, Who

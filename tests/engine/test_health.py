@@ -35,9 +35,9 @@ from plasmatui.model import wire
 from plasmatui.model.event import PowerSeen
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.node import NodeState, PowerState, StageState
-from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace, StepRecord
+from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace
 from plasmatui.model.rows import Rows
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, StepRecord
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
 from tests.engine.conftest import Running, Start, until
 from tests.engine.fakes import rack

@@ -22,8 +22,8 @@ from plasmatui.journal.schema import NODE_INDEX_BITS, SCHEMA_VERSION, prepare_sc
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline
-from plasmatui.model.operation import RECORD_FORMAT, NodeRecord, OperationRecord, Pace, PowerOrder, StepRecord
-from plasmatui.model.step import Effect, Phase, PhaseState
+from plasmatui.model.operation import RECORD_FORMAT, NodeRecord, OperationRecord, Pace, PowerOrder
+from plasmatui.model.step import Effect, Phase, PhaseState, StepRecord
 from plasmatui.model.words import OperationState, PowerAction, Stage, StepResult
 from plasmatui.paths import engine_paths
 from plasmatui.watch.timeline import BootTimelineBuilder

@@ -9,8 +9,8 @@ import pytest
 
 from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.model.identity import Contradiction
-from plasmatui.model.operation import Basis, NodeRecord, OperationRecord, Pace, Step, StepRecord
-from plasmatui.model.step import Effect
+from plasmatui.model.operation import Basis, NodeRecord, OperationRecord, Pace
+from plasmatui.model.step import Effect, Step, StepRecord
 from plasmatui.model.words import OperationState
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind

@@ -7,7 +7,7 @@ import os
 import pytest
 
 from plasmatui.cli.settings import find_inventory
-from plasmatui.client import connect
+from plasmatui.client.attach import connect
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.orders.boot import BootOrder

@@ -7,7 +7,8 @@ import json
 import pytest
 
 from plasmatui.engine.process.syslog_forwarder import MAX_MESSAGE_BYTES, to_syslog_messages
-from plasmatui.inventory.inventory import InventoryError, LogServer
+from plasmatui.inventory.diagnostics import InventoryError
+from plasmatui.inventory.inventory import LogServer
 from plasmatui.inventory.loader import load
 from plasmatui.journal.forwarding import MAX_BATCH_ROWS, ForwardingBatch, ForwardingPosition
 from plasmatui.model import wire

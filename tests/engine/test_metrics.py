@@ -24,7 +24,8 @@ from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, SourceState, StageSpan
 from plasmatui.model.event import BmcChanged, FindingCleared, FindingRaised
 from plasmatui.model.health import GroupState, NodeServices, ServiceState
-from plasmatui.model.node import BmcState, Finding, Node
+from plasmatui.model.node import BmcState, Finding
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace
 from plasmatui.model.words import BmcStatus, Health, OperationState, Severity, Stage
 from tests.engine.conftest import Running, Start

@@ -25,9 +25,9 @@ from plasmatui.model.operation import (
     Order,
     Pace,
     PowerOrder,
-    StepRecord,
 )
 from plasmatui.model.rows import Rows
+from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, Power, PowerAction, StepResult
 from plasmatui.operations.power import bootdev, identify
 from plasmatui.operations.power import power as power_module

@@ -31,7 +31,6 @@ from plasmatui.model.node import (
     BmcState,
     ConsoleState,
     Finding,
-    Node,
     NodeLock,
     NodeNote,
     NodeState,
@@ -39,7 +38,9 @@ from plasmatui.model.node import (
     PowerState,
     StageState,
 )
-from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder, StepRecord
+from plasmatui.model.node_entry import Node
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder
+from plasmatui.model.step import StepRecord
 from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import (
     BmcStatus,

@@ -21,7 +21,9 @@ import pytest
 import plasmatui
 from plasmatui.bmc.controller import BmcError
 from plasmatui.cli import bundle
-from plasmatui.client import NOBODY, EngineClient, EngineError, EngineUnreachableError, connect
+from plasmatui.client import EngineClient, EngineError, EngineUnreachableError
+from plasmatui.client.attach import connect
+from plasmatui.client.errors import NOBODY
 from plasmatui.engine.process.process_setup import EngineStartError
 from plasmatui.engine.server.access import AccessRefusedError, Gatekeeper, Peer, peer_of
 from plasmatui.inventory.inventory import Access, Inventory

@@ -31,9 +31,10 @@ from plasmatui.engine.health.quorum_guard import RAFT_SEEN_KEY_PREFIX, QuorumGua
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.journal.memory import JournalKeyValueStore
-from plasmatui.model.node import Node, NodeState, StageState
-from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder, Step
-from plasmatui.model.step import Effect
+from plasmatui.model.node import NodeState, StageState
+from plasmatui.model.node_entry import Node
+from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.words import Lifecycle, OperationState, Power, Stage
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind

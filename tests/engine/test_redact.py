@@ -13,8 +13,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.inventory.inventory import BmcEntry, Inventory
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.inventory import LogSource as LogEntry
+from plasmatui.inventory.machines import BmcEntry
 from plasmatui.inventory.redact import Redactor
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model import wire

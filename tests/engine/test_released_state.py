@@ -11,11 +11,12 @@ import msgspec
 import pytest
 
 from plasmatui.backups.manifest import read_backup
-from plasmatui.inventory.inventory import BmcEntry, Inventory
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.machines import BmcEntry
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model import wire
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import OperationState, Stage, StepResult
 from plasmatui.nix.job import Job
 from plasmatui.paths import EnginePaths, engine_paths

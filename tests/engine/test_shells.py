@@ -14,7 +14,8 @@ from plasmatui.engine.ssh_shell_requests import ShellRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
-from plasmatui.model.node import Node, StageState
+from plasmatui.model.node import StageState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NOWHERE, Origin
 from plasmatui.model.words import Stage
 from plasmatui.remote.hosts import Hosts

@@ -17,8 +17,9 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from plasmatui.client import EngineUnreachableError, connect, connect_or_start
+from plasmatui.client import EngineUnreachableError, connect_or_start
 from plasmatui.client import attach as client_module
+from plasmatui.client.attach import connect
 from plasmatui.engine.process import process_setup as process_module
 from plasmatui.engine.process.inventory_lock import InventoryLock
 from plasmatui.engine.process.process_setup import EngineAlreadyRunningError, EngineLock, make_directories

@@ -8,7 +8,8 @@ import pytest
 
 from plasmatui.engine.process.suspension import SuspensionDetector
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import OperationRecord, RollbackOrder, Step
+from plasmatui.model.operation import OperationRecord, RollbackOrder
+from plasmatui.model.step import Step
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind

@@ -31,7 +31,8 @@ from plasmatui.model.event import (
 )
 from plasmatui.model.facts import Identity, SystemFacts, SystemKind
 from plasmatui.model.findings import FINDINGS
-from plasmatui.model.node import BmcState, ConsoleState, Finding, Node, NodeState
+from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import BmcStatus, ConsoleStatus, OperationState, Power, Severity
 from plasmatui.text import is_clean

@@ -17,9 +17,9 @@ from hypothesis import strategies as st
 from plasmatui.engine.process.previous_engine import LAST_ALIVE_KEY, PreviousEngine
 from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.journal.memory import JournalKeyValueStore
-from plasmatui.model.node import Node
-from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RollbackOrder, Step, StepRecord
-from plasmatui.model.step import Effect
+from plasmatui.model.node_entry import Node
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RollbackOrder
+from plasmatui.model.step import Effect, Step, StepRecord
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind
@@ -324,7 +324,7 @@ async def test_a_person_may_leave_it(world: World) -> None:
 
 
 def _begun(name: str, result: StepResult | None = None):  # type: ignore[no-untyped-def]
-    from plasmatui.model.operation import StepRecord
+    from plasmatui.model.step import StepRecord
 
     return StepRecord(name, name, f"{name} n1", 1.0, result=result)
 

@@ -25,7 +25,8 @@ from plasmatui.model import wire
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import PowerSeen, StageSeen
 from plasmatui.model.health import NodeServices, ServiceState
-from plasmatui.model.node import Node, StageState
+from plasmatui.model.node import StageState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import Health, Power, Stage
 from plasmatui.nix.raid_status import MDSTAT_ARGV
 from plasmatui.remote import isolated_queries

@@ -19,15 +19,8 @@ from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import Event, LifecycleChanged, NodesKnown, PowerSeen
 from plasmatui.model.node import NodeNote, NodeState
-from plasmatui.model.operation import (
-    NodeRecord,
-    OperationRecord,
-    Pace,
-    PowerOrder,
-    ProvisionOrder,
-    StepRecord,
-    UnknownOrder,
-)
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder, ProvisionOrder, UnknownOrder
+from plasmatui.model.step import StepRecord
 from plasmatui.model.words import Lifecycle, OperationState, Power, PowerAction, StepResult
 from plasmatui.paths import EnginePaths, engine_paths
 from tests.engine.conftest import Start, until

@@ -20,7 +20,7 @@ from types import SimpleNamespace
 import asyncssh
 import pytest
 
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.nix.disks import erasing
 from plasmatui.nix.disks.erasing import select_disks
 from plasmatui.operations.install import erase

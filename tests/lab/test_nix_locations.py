@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake

@@ -13,7 +13,8 @@ import pytest
 from plasmatui.flake.output import render_all_outputs
 from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.inventory.catalogue import DISK_LAYOUTS
-from plasmatui.inventory.loader import TFTP_SERVERS, load
+from plasmatui.inventory.loader import load
+from plasmatui.inventory.sections.pxe import TFTP_SERVERS
 from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.hardware import Hardware, Nic, render_hardware_module
 from plasmatui.nix.install_configuration import configuration_argv, parse_configuration

@@ -5,10 +5,11 @@ from __future__ import annotations
 from textual.app import ComposeResult
 from textual.containers import Vertical
 
+from plasmatui.report.lines import Cell
 from plasmatui.ui.terminal.internals import HookedApp
 from plasmatui.ui.widgets.console import ConsoleView
 from plasmatui.ui.widgets.grid import NodeGrid
-from plasmatui.ui.widgets.gridlayout import Cell, GridColumn, GridRow
+from plasmatui.ui.widgets.gridlayout import GridColumn, GridRow
 
 COLUMNS = [GridColumn(key, key.upper(), 14) for key in ("node", "power", "boot", "bmc", "os", "health", "temp")]
 HOSTILE = "\x1b]52;c;c3RvbGVu\x07\x1b]0;owned\x07\x9b31m\u202e\x7f\x1b[?1049l\x1b[6n[@click=app.bell]x[/]"

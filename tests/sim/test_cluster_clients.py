@@ -19,7 +19,7 @@ from plasmatui.cluster.quorum import check_quorum
 from plasmatui.cluster.service_order import confirm_service_started, confirm_service_stopped
 from plasmatui.inventory import catalogue
 from plasmatui.inventory.inventory import Inventory, Profile, Service
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import Health
 from plasmatui.sim.cluster.ports import DNS_PORT
 from plasmatui.sim.host.site_config import DOMAIN

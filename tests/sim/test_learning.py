@@ -18,7 +18,8 @@ import httpx
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.inventory.text.edit import Edit, EditError, Editor
+from plasmatui.inventory.text.edit import Edit, Editor
+from plasmatui.inventory.text.splice import EditError
 from plasmatui.model import wire
 from plasmatui.model.bmc import Device
 from plasmatui.model.facts import Identity

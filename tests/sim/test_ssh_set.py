@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.client import connect
+from plasmatui.client.attach import connect
 from plasmatui.engine import remote_commands
 from plasmatui.engine.state.notes_and_locks import NotesAndLocks
 from plasmatui.model import wire

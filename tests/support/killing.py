@@ -28,16 +28,8 @@ from msgspec.structs import replace
 
 from plasmatui.engine.health.service_monitor import ServiceMonitor
 from plasmatui.engine.health.system_monitor import SystemMonitor
-from plasmatui.model.operation import (
-    BackupOrder,
-    BootOrder,
-    DrainOrder,
-    NodeRecord,
-    OperationRecord,
-    Order,
-    Plan,
-    StepRecord,
-)
+from plasmatui.model.operation import BackupOrder, BootOrder, DrainOrder, NodeRecord, OperationRecord, Order, Plan
+from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, PowerAction, StepResult
 from plasmatui.operations.kind_registry import command_name_of, kind_of, order_of
 from plasmatui.operations.runner.node_work import NodeWork

@@ -11,7 +11,8 @@ from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState
-from plasmatui.model.node import BmcState, Finding, Node, NodeState, PowerState, StageState
+from plasmatui.model.node import BmcState, Finding, NodeState, PowerState, StageState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace
 from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartKind
 from plasmatui.model.step import Effect, StepRecord

@@ -46,7 +46,7 @@ def commands() -> Names:
 
 def exit_codes() -> Names:
     failure = importlib.import_module("plasmatui.cli.failure")
-    client = importlib.import_module("plasmatui.client")
+    client = importlib.import_module("plasmatui.client.attach")
     codes = {name: value for name, value in vars(failure).items() if name.isupper() and isinstance(value, int)}
     codes = {"DONE" if name == "EXIT_OK" else name.removeprefix("EXIT_"): value for name, value in codes.items()}
     return {f"{name} {value}": [] for name, value in (codes | {"ANOTHER_RUNS": client.ANOTHER_RUNS}).items()}

@@ -7,7 +7,6 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 from plasmatui.base import process
-from plasmatui.checks import filesystems
 from plasmatui.engine.alerts.failed_start import FailedStartHook
 from plasmatui.engine.alerts.notifier import Notifier
 from plasmatui.engine.health.hardware_monitor import HardwareMonitor
@@ -28,6 +27,7 @@ from plasmatui.remote.connection_opener import CONNECT_LIMIT
 from plasmatui.remote.system_facts import FACTS_ARGV
 from plasmatui.remote.units import units_argv
 from plasmatui.storage import presence, zfs
+from plasmatui.storage.mount_table import MOUNTS_ARGV
 from tests.unit.remote.test_facts import nixos_output
 
 SYSTEM = "/nix/store/aaaaaaaa-nixos-system-n1-25.11.1"
@@ -115,7 +115,7 @@ class Machine:
             return f"md1 : active raid6 {members}\n      9 blocks [4/{4 - len(self.failed_disks)}] [UUUU]\n"
         known = {
             FACTS_ARGV: FACTS.replace("boot_id:", f"boot_id:{self.boots}"),
-            filesystems.MOUNTS_ARGV: self.mounts,
+            MOUNTS_ARGV: self.mounts,
             presence.FSTAB_ARGV: self.fstab,
             zfs.LIST_POOLS_ARGV: "".join(f"{pool}\toff\n" for pool in self.imported),
             zfs.POOL_SPACE_ARGV: "".join(f"{pool}\t100000\t{self.free_in_pools}\n" for pool in self.imported),

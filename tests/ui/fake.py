@@ -24,7 +24,8 @@ from plasmatui.model.boot import LogFilter, LogLine, SourceState, UnknownClient
 from plasmatui.model.checks import CHECKS, CheckAnswer, CheckState
 from plasmatui.model.event import AuditLine, EventLine
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem
-from plasmatui.model.node import BmcState, ConsoleState, Finding, Node, NodeState, PenHolder, PowerState
+from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeState, PenHolder, PowerState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, Plan
 from plasmatui.model.system import Generation, Mark
 from plasmatui.model.words import BmcStatus, ConsoleStatus, OperationState, Power, Role, Severity

@@ -12,7 +12,8 @@ from plasmatui.model import wire
 from plasmatui.model.facts import Identity, NodeFacts, SystemFacts, SystemKind, WorkloadFacts
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, MemberState, NodeServices, ServiceState
-from plasmatui.model.node import Finding, Node, NodeState, PowerState, StageState
+from plasmatui.model.node import Finding, NodeState, PowerState, StageState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import (
     DrainOrder,
     NodeRecord,
@@ -21,11 +22,10 @@ from plasmatui.model.operation import (
     ProvisionOrder,
     RecoverOrder,
     RollbackOrder,
-    StepRecord,
     UpdateOrder,
 )
 from plasmatui.model.parts import Part, PartKind
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, StepRecord
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
 from plasmatui.report.conditions import Condition, NodeProgress, condition_of, sign_of
 from plasmatui.report.glyphs import Glyphs

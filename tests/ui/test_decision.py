@@ -32,10 +32,10 @@ from plasmatui.model.operation import (
     PowerOrder,
     RecoverClusterOrder,
     RestoreOrder,
-    Step,
     Summary,
     UpdateOrder,
 )
+from plasmatui.model.step import Step
 from plasmatui.model.system import Disk
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.report.glyphs import PLAIN_GLYPHS

@@ -11,7 +11,8 @@ from textual import events
 from plasmatui.model import wire
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import HealthLook, NodeServices, NodeSystem, ServiceState
-from plasmatui.model.node import BmcState, ConsoleState, Finding, Node, NodeState, PowerState, StageState
+from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeState, PowerState, StageState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import (
     IdentifyOrder,
     InstallOrder,

@@ -10,8 +10,9 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.node import PowerState
-from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord, UpdateOrder
+from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, UpdateOrder
 from plasmatui.model.rows import settled, tally_of
+from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, Power
 from plasmatui.report.conditions import activity_by_node
 from plasmatui.ui.nodes.table import NodeTable

@@ -9,7 +9,8 @@ import pytest
 from plasmatui.client import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.node import PowerState
-from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace, StepRecord
+from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace
+from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, Power
 from plasmatui.ui.state import engine_connection
 from tests.ui.fake import NOW, FakeWorld

@@ -10,7 +10,8 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.bmc import SensorReading
 from plasmatui.model.event import EventLine
-from plasmatui.model.node import Node, NodeState, PowerState
+from plasmatui.model.node import NodeState, PowerState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace
 from plasmatui.model.words import ConsoleStatus, OperationState, Power
 from plasmatui.ui.nodes.detail_lines import empty_console_message

@@ -21,13 +21,12 @@ from plasmatui.model.operation import (
     Pace,
     PowerOrder,
     ProvisionOrder,
-    StepRecord,
     UndrainOrder,
     UnknownOrder,
     UpdateOrder,
 )
 from plasmatui.model.rows import brief
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, StepRecord
 from plasmatui.model.words import OperationState, PowerAction, Role, StepResult
 from plasmatui.ui.commands.operations import undo_action_of
 from plasmatui.ui.dialogs import base

@@ -13,11 +13,11 @@ from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.judgement import judge
 from plasmatui.model.life_signs import LastScreen, LifeSigns
 from plasmatui.model.node import BmcState, Finding, NodeState
-from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord
+from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.power_report import PowerEvent, PowerRecord
 from plasmatui.model.repairs import ACTIONS
-from plasmatui.model.step import Phase, PhaseRecord, PhaseState
+from plasmatui.model.step import Phase, PhaseRecord, PhaseState, StepRecord
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Severity
 from plasmatui.report.alert_message import AlertSubject, problem_lines

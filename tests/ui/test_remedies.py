@@ -20,14 +20,14 @@ from plasmatui.model.node import BmcState, Finding, PowerState, StageState
 from plasmatui.model.operation import NodePlan, NodeRecord, Pace, Plan, PowerOrder, RecoverOrder
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.parts import Part, PartKind
-from plasmatui.model.repairs import TREATMENTS
+from plasmatui.model.repairs import RESCUE, TREATMENTS
 from plasmatui.model.step import Effect, Step
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
 from plasmatui.operations.runner.hazard_check import with_hazard_notes
 from plasmatui.report.operation_next_steps import command_step
 from plasmatui.ui.dialogs.wait_step import WaitingDialog
-from plasmatui.ui.nodes.next_step import RESCUE, command_after_manual_step, next_step_for_selection, step_label
+from plasmatui.ui.nodes.next_step import command_after_manual_step, next_step_for_selection, step_label
 from plasmatui.ui.screens.docs import DocsScreen
 from tests.support.states import LOST_MAINS
 from tests.ui.fake import NOW, FakeWorld

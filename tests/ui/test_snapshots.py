@@ -12,8 +12,8 @@ from textual._compositor import Compositor
 from textual.app import App
 
 from plasmatui.model import wire
-from plasmatui.model.operation import InstallOrder, NodeRecord, OperationRecord, Pace, PowerOrder, StepRecord
-from plasmatui.model.step import Phase
+from plasmatui.model.operation import InstallOrder, NodeRecord, OperationRecord, Pace, PowerOrder
+from plasmatui.model.step import Phase, StepRecord
 from plasmatui.model.words import OperationState, PowerAction, StepResult
 from tests.support.quickloop import QuickLoop
 from tests.ui import quick

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.model.node import BmcState, Finding, Node, NodeLock, NodeState, PowerState, StageState
-from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord
-from plasmatui.model.step import Phase, PhaseRecord, PhaseState
+from plasmatui.model.node import BmcState, Finding, NodeLock, NodeState, PowerState, StageState
+from plasmatui.model.node_entry import Node
+from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace
+from plasmatui.model.step import Phase, PhaseRecord, PhaseState, StepRecord
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, Severity, Stage
 from plasmatui.report.conditions import NodeProgress
 from plasmatui.report.glyphs import Glyphs

@@ -10,9 +10,8 @@ from msgspec.structs import replace
 from plasmatui.model import wire
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.node import BmcState, Finding, StageState
-from plasmatui.model.operation import BootOrder, NodeRecord
+from plasmatui.model.operation import BootOrder, NodeRecord, order_words
 from plasmatui.model.words import BmcStatus, OperationState, Severity, Stage
-from plasmatui.report.operation import order_words
 from tests.support.rackengine import printing
 from tests.support.rackworld import rack_world
 from tests.ui.fake import NOW, FakeWorld

@@ -11,7 +11,7 @@ from typing import Final, Protocol
 from plasmatui.bmc.controller import BmcError, Console
 from plasmatui.bmc.credentials import read_login_secret
 from plasmatui.bmc.lines.console_stream import ConsoleStream
-from plasmatui.inventory.inventory import BmcConsole
+from plasmatui.inventory.machines import BmcConsole
 from plasmatui.model.command import CommandError
 from plasmatui.text import clean_line
 from plasmatui.trace import private

@@ -25,10 +25,11 @@ from plasmatui.model.hazards import is_skip_for_lost_storage
 from plasmatui.model.health import IN_INSTALLER
 from plasmatui.model.messages import group_messages
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import NodeRecord, OperationRecord, Plan, StepRecord
+from plasmatui.model.operation import NodeRecord, OperationRecord, Plan
 from plasmatui.model.order import traits_of
 from plasmatui.model.position import Machine
 from plasmatui.model.retries import failed_nodes
+from plasmatui.model.step import StepRecord
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, without_node
 from plasmatui.report import operation as report

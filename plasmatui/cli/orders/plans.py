@@ -17,14 +17,8 @@ from plasmatui.cli.orders.operation_output import REFUSAL_ERROR_IDS, flake_json
 from plasmatui.cli.orders.options import OrderOptions
 from plasmatui.cli.output import colour_lines, group_results, json_error, print_json, print_note, print_result, sanitise
 from plasmatui.model.failed import OF_LOGIN
-from plasmatui.model.operation import (
-    InstallOrder,
-    NodePlan,
-    Plan,
-    RollbackOrder,
-    Step,
-    UpdateOrder,
-)
+from plasmatui.model.operation import InstallOrder, NodePlan, Plan, RollbackOrder, UpdateOrder
+from plasmatui.model.step import Step
 from plasmatui.model.system import Disk
 from plasmatui.report import plan_steps as report
 from plasmatui.report.glyphs import PLAIN_GLYPHS

@@ -20,8 +20,10 @@ from plasmatui.client import EngineError
 from plasmatui.flake.deployed_settings import is_generated_flake
 from plasmatui.flake.regeneration import generated_flake_directory, uses_generated_flake
 from plasmatui.importing.tools.nixfiles import flake_at
-from plasmatui.inventory.inventory import Inventory, InventoryError
-from plasmatui.inventory.text.edit import Editor, Value
+from plasmatui.inventory.diagnostics import InventoryError
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.text.edit import Editor
+from plasmatui.inventory.text.splice import Value
 from plasmatui.model import wire
 from plasmatui.pxe.render.files import WriteError
 from plasmatui.pxe.render.quoting import UnquotableTextError

@@ -12,7 +12,7 @@ from plasmatui.cli.setup.questions import Answers, Questions
 from plasmatui.importing.machine import ListedMachine
 from plasmatui.importing.values import to_valid_host_name
 from plasmatui.inventory.text.splice import Value, flow
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.setup import vm_discovery
 from plasmatui.setup.vm_discovery import LibvirtDomain
 

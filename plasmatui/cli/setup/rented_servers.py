@@ -19,7 +19,8 @@ from plasmatui.importing.machine import ListedMachine
 from plasmatui.inventory import values
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.interfaces import macs_of
-from plasmatui.inventory.inventory import Inventory, Ssh
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import Ssh
 from plasmatui.inventory.sections.interfaces import as_value
 from plasmatui.inventory.text.splice import Value, flow
 from plasmatui.setup.ssh_servers import ServerFacts, SshDestination, SshServerError, SshSession

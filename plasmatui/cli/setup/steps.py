@@ -34,7 +34,8 @@ from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory, Pxe
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import secrets_in
 from plasmatui.inventory.sections.consoles import NO_CONSOLE
-from plasmatui.inventory.text.edit import EditError, Value, checked
+from plasmatui.inventory.text.edit import checked
+from plasmatui.inventory.text.splice import EditError, Value
 from plasmatui.paths import UnsafeDirectoryError, is_there
 from plasmatui.pxe.images.old_installer_repair import repair_installers
 from plasmatui.pxe.images.store import ImageStore

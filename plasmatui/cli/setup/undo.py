@@ -13,7 +13,7 @@ from plasmatui.cli.setup.questions import Questions
 from plasmatui.cli.setup.start_units import run_as_root, show_script, stop_idle_engine
 from plasmatui.cli.setup.steps import inventory_path_for_setup, write_errors_as_failures
 from plasmatui.inventory import builtin
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.nodesets import fold
 from plasmatui.paths import boot_states, engine_paths, is_there

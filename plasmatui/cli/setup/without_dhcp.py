@@ -13,7 +13,7 @@ from plasmatui.cli.setup.questions import NONE_ANSWER, Answers, Questions
 from plasmatui.importing.machine import ListedMachine
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
-from plasmatui.inventory.text.edit import Value
+from plasmatui.inventory.text.splice import Value
 from plasmatui.pxe.iso import IsoError
 from plasmatui.pxe.iso.build import iso_recipe_for
 

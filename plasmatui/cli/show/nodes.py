@@ -31,7 +31,8 @@ from plasmatui.cli.times import at_option, parse_at_option, report_shown_time
 from plasmatui.model import wire
 from plasmatui.model.event import EventLine
 from plasmatui.model.health import GroupState
-from plasmatui.model.node import Node, NodeState, StageState
+from plasmatui.model.node import NodeState, StageState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import BmcStatus
 from plasmatui.report.conditions import activity_by_node

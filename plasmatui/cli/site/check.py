@@ -13,7 +13,7 @@ from plasmatui.cli.output import print_json, print_note, print_result, sanitise
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
-    from plasmatui.inventory.inventory import Diagnostic
+    from plasmatui.inventory.diagnostics import Diagnostic
     from plasmatui.inventory.report import CheckReport, CheckResult
 
 

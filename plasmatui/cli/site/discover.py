@@ -20,7 +20,8 @@ from plasmatui.cli.verbose import run_traced, with_verbose_hint
 
 if TYPE_CHECKING:
     from plasmatui.importing.machine import ListedBmc, ListedMachine
-    from plasmatui.inventory.inventory import BmcEntry, Inventory
+    from plasmatui.inventory.inventory import Inventory
+    from plasmatui.inventory.machines import BmcEntry
     from plasmatui.inventory.secrets import Secret
     from plasmatui.offline.discovery import DiscoveredBmc
     from plasmatui.offline.search_targets import BmcSearchTarget
@@ -216,7 +217,7 @@ def machine_of(found: DiscoveredBmc, user: str, password: Secret | None = None) 
 
 def _machines_not_in_inventory(machines: list[ListedMachine], into: Path) -> list[ListedMachine]:
     """Return the BMCs that are not in the inventory."""
-    from plasmatui.inventory.inventory import InventoryError
+    from plasmatui.inventory.diagnostics import InventoryError
     from plasmatui.inventory.loader import load
 
     try:

@@ -113,7 +113,7 @@ def import_(
 
 
 def _nix_options_of(path: Path) -> tuple[str, ...]:
-    from plasmatui.inventory.inventory import InventoryError
+    from plasmatui.inventory.diagnostics import InventoryError
     from plasmatui.inventory.loader import load
 
     try:
@@ -127,8 +127,8 @@ def merge_into_inventory(
 ) -> None:
     """Print the change of an inventory, and write it if requested."""
     from plasmatui.importing.into_inventory import plan_inventory_edit
-    from plasmatui.inventory.inventory import InventoryError
-    from plasmatui.inventory.text.edit import EditError
+    from plasmatui.inventory.diagnostics import InventoryError
+    from plasmatui.inventory.text.splice import EditError
 
     try:
         edit, references = plan_inventory_edit(path, machines, notes, secrets)

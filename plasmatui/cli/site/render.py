@@ -13,7 +13,8 @@ from plasmatui.cli.output import print_json, print_note, print_result, print_ver
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
-    from plasmatui.inventory.inventory import Diagnostic, Inventory
+    from plasmatui.inventory.diagnostics import Diagnostic
+    from plasmatui.inventory.inventory import Inventory
     from plasmatui.pxe.render.files import WriteResult
     from plasmatui.pxe.render.netboot import NetbootScript
     from plasmatui.pxe.render.output import RenderedFile, RenderRequest
@@ -86,8 +87,8 @@ def render(
 
 def _load_site(path: Path, engine: str | None) -> tuple[Inventory, PxeSite, tuple[Diagnostic, ...]]:
     """Load the inventory and its site, and report all errors together."""
-    from plasmatui.inventory.inventory import InventoryError
-    from plasmatui.inventory.loader import DHCP_SERVERS
+    from plasmatui.inventory.diagnostics import InventoryError
+    from plasmatui.inventory.sections.pxe import DHCP_SERVERS
     from plasmatui.pxe.render.rendering import read_for_rendering
 
     if engine is not None and engine not in DHCP_SERVERS:

@@ -12,7 +12,7 @@ from plasmatui.cluster.errors import SERVICE_NOT_RESPONDING, ServiceError
 from plasmatui.cluster.etcd.client import EtcdError, EtcdJson
 from plasmatui.cluster.etcd.group import to_service_error
 from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
-from plasmatui.inventory.inventory import SshEntry
+from plasmatui.inventory.machines import SshEntry
 
 
 async def remove_etcd_member(clients: ClusterClients, group: RaftGroup, member: RaftGroupMember) -> str:

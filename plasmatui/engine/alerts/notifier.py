@@ -10,19 +10,12 @@ from typing import Final
 
 from plasmatui.base import process
 from plasmatui.engine.alerts.failed_start import FailedStartHook
-from plasmatui.engine.alerts.scheduler import BATCH_QUIET_PERIOD as QUIET  # noqa: F401 - released here
-from plasmatui.engine.alerts.scheduler import MAX_BATCH_DELAY as LONGEST_WAIT  # noqa: F401 - released here
-from plasmatui.engine.alerts.scheduler import NOTIFIED_KEY_PREFIX as NOTIFIED  # noqa: F401 - released here
-from plasmatui.engine.alerts.scheduler import OUTAGE_GRACE_PERIOD as PATIENCE  # noqa: F401 - released here
-from plasmatui.engine.alerts.scheduler import RELAPSE_WINDOW as REMEMBERED  # noqa: F401 - released here
-from plasmatui.engine.alerts.scheduler import RESOLVE_DELAYS_BY_RELAPSES as STEADY  # noqa: F401 - released here
 from plasmatui.engine.alerts.scheduler import AlertScheduler
 from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.operations.next_step_checks import make_next_step_advisor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import JournalKeyValueStore
-from plasmatui.report.alert_message import MAX_EVIDENCE_LINES as MAX_EVIDENCE  # noqa: F401 - released here
 from plasmatui.report.alert_message import ended_fault_lines, format_alert_message, problem_lines
 from plasmatui.text import clean_line
 

@@ -11,11 +11,11 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui.engine.alerts.duplicate_disk_alerts import find_duplicate_faults
-from plasmatui.engine.health.expected_state import Expected
 from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.evidence import NETWORK_ATTEMPT, OF_CERTIFICATES
+from plasmatui.model.expected import Expected
 from plasmatui.model.failed import ERRORS_WITH_JOURNAL, NOT_RECOVERED, FailedOperation
 from plasmatui.model.health import (
     DISK_FULL,

@@ -35,7 +35,8 @@ from plasmatui.model.event import (
 from plasmatui.model.facts import Identity as IdentityReading
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.health import LOGIN_LOST
-from plasmatui.model.node import Node, NodeState, StageState
+from plasmatui.model.node import NodeState, StageState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import ConsoleStatus, Health, Lifecycle, Power, Stage
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.facts import CODE_STILL_RUNNING

@@ -24,7 +24,7 @@ from plasmatui.inventory.redact import Redactor
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
 from plasmatui.model.exchange import Exchange
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import OperationRecord
 from plasmatui.trace.files import TRACE_FILE, encode_exchanges
 from plasmatui.trace.transcript import ExchangeFormatter

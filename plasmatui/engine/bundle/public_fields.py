@@ -17,6 +17,7 @@ from plasmatui.model.node import Finding
 from plasmatui.model.order import BaseOrder
 from plasmatui.model.orders.update import RollbackTarget
 from plasmatui.model.parts import ArrayStatus, Part
+from plasmatui.model.step import StepRecord
 from plasmatui.trace import private
 
 _PUBLIC_FIELDS: Final[Mapping[type, str]] = {
@@ -34,7 +35,7 @@ _PUBLIC_FIELDS: Final[Mapping[type, str]] = {
     position.Switch: "old new",
     position.Footprint: "rollback_problem stopped_services unhealthy_units",
     position.NodePosition: "open_clusters stopped_services",
-    operation.StepRecord: "id text command message progress service",
+    StepRecord: "id text command message progress service",
     operation.Basis: "entry commands data bmc system use answers protocol running lock kept hazards",
     operation.Origin: "client login",
     operation.Tally: "nodes seconds",
@@ -60,7 +61,7 @@ variable or a file."""
 _WITHHELD_FIELDS: Final[Mapping[type, str]] = {
     operation.NodeRecord: "notes",  # a copy of `message`, which is sometimes withheld
     operation.RebootOrder: "run",
-    operation.StepRecord: "value",  # whatever a step has found on the node
+    StepRecord: "value",  # whatever a step has found on the node
 }
 """Fields whose values must not leave the site. Their keys stay in the JSON, because released versions have them."""
 

@@ -9,11 +9,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from plasmatui.model.event import EventLine
-from plasmatui.model.operation import NodeRecord, OperationRecord, RebootOrder, StepRecord
+from plasmatui.model.operation import NodeRecord, OperationRecord, RebootOrder
 from plasmatui.model.order import shell_word
 from plasmatui.model.orders.bmc import SetBiosOrder
 from plasmatui.model.orders.own import OwnOrder
-from plasmatui.model.step import Phase
+from plasmatui.model.step import Phase, StepRecord
 from plasmatui.model.words import StepResult
 from plasmatui.trace import private
 from plasmatui.workloads.hooks import HOOK_STEP_PREFIX

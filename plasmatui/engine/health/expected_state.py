@@ -13,7 +13,7 @@ from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.diagnosis import Cause, diagnose
 from plasmatui.model.event import ExpectedChanged
 from plasmatui.model.evidence import evidence_of, is_cordoned
-from plasmatui.model.expected import Expected as Expected  # released under this module
+from plasmatui.model.expected import Expected
 from plasmatui.model.failed import RUN_FAILED
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.node import NodeState

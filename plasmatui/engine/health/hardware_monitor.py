@@ -9,7 +9,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from plasmatui.engine.health.expected_state import Expected
 from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.part_faults import SENSORS_SOURCE
 from plasmatui.engine.health.periodic_checks import PeriodicChecks
@@ -17,6 +16,7 @@ from plasmatui.engine.health.sensor_faults import SensorSample
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
+from plasmatui.model.expected import Expected
 from plasmatui.model.parts import Reading
 from plasmatui.model.words import Power
 

@@ -10,7 +10,8 @@ from plasmatui.engine.interfaces import ProblemError, require_known_nodes
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.notes_and_locks import NotesAndLocks
 from plasmatui.engine.state.store import Store
-from plasmatui.inventory.text.edit import Edit, EditError, Editor
+from plasmatui.inventory.text.edit import Edit, Editor
+from plasmatui.inventory.text.splice import EditError
 from plasmatui.model import wire
 from plasmatui.model.judgement import judge
 from plasmatui.text import shown

@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from plasmatui.engine.health.change_probes import ChangeProbes
 from plasmatui.engine.health.check_crash_guard import CrashGuard
 from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX, Expectations, disrupts_machine
-from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX as LOGGED_IN  # noqa: F401 - released here
 from plasmatui.engine.health.life_signs import LifeSignMonitor
 from plasmatui.engine.health.missed_updates import MissedUpdates
 from plasmatui.engine.health.part_faults import (
@@ -53,7 +52,6 @@ from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.words import INSTALLED, Health, OperationState, Power, Severity
 from plasmatui.operations.health_gate.baseline_from_monitoring import PARTS_KEY_PREFIX
-from plasmatui.operations.health_gate.baseline_from_monitoring import PARTS_KEY_PREFIX as PARTS  # noqa: F401 - released here
 from plasmatui.operations.recover.once_healthy_services import note_working_services
 from plasmatui.operations.runner.plan_assumptions import WIPED_KEY_PREFIX
 from plasmatui.text import clean_line

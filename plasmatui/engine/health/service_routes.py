@@ -21,7 +21,8 @@ from plasmatui.base.routing import source_ipv4_towards
 from plasmatui.cluster.endpoint import ServiceEndpoint, ServiceRoute
 from plasmatui.flake.firewall import GeneratedFirewall, generated_firewall
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
-from plasmatui.inventory.inventory import Inventory, SshEntry
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import SshEntry
 from plasmatui.inventory.openings import is_store
 from plasmatui.model.command import CommandError
 from plasmatui.remote.hosts import Hosts

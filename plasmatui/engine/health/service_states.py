@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.cluster.raft import NOT_A_MEMBER_TEXT, RaftGroup
 from plasmatui.cluster.service_health import ServiceHealth
-from plasmatui.engine.health.expected_state import Expected
 from plasmatui.model.evidence import end_of_boot, end_of_wait
+from plasmatui.model.expected import Expected
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import CLOCK_SKEW, MAX_CLOCK_SKEW, GroupState, MemberState, NodeServices, ServiceState
 from plasmatui.model.node import Finding, NodeState

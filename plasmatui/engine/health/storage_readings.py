@@ -25,13 +25,14 @@ from plasmatui.nix.raid_status import NOT_INSTALLED_EXIT_CODE
 from plasmatui.remote.isolated_queries import output_of, run_isolated_queries, why_failed
 from plasmatui.storage import lvm, presence, zfs
 from plasmatui.storage.expected_storage import Holdings, expected_storage, units_of_optional_storage
+from plasmatui.storage.mount_table import MOUNTS_ARGV
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
     from plasmatui.remote.units import UnitsSnapshot
 
 INITIAL_COMMANDS: Final = (
-    filesystems.MOUNTS_ARGV,
+    MOUNTS_ARGV,
     filesystems.EXT4_ERRORS_ARGV,
     raid_status.MDSTAT_ARGV,
     raid_status.DISK_LINKS_ARGV,
@@ -126,7 +127,7 @@ async def read_storage(host: Host, first: Sequence[Completed | None], context: S
         of_btrfs, old_errors = _btrfs_reading(btrfs_answers, names, old_errors)
         readings += [of_btrfs, of_file_systems]
     else:
-        readings.append(replace(of_file_systems, problem=why_failed(" ".join(filesystems.MOUNTS_ARGV), mount_table)))
+        readings.append(replace(of_file_systems, problem=why_failed(" ".join(MOUNTS_ARGV), mount_table)))
     data_disks = {posixpath.normpath(path): disk for path, disk in context.data_disks.items()}
     present = presence.parse_presence((mount_table, fstab, md, links, pools), context.units)
     present = await presence.with_mount_details(host, present, data_disks=data_disks)

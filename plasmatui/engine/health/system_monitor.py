@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from plasmatui.checks.filesystems import MAX_FILE_SYSTEMS, MIN_FREE_FRACTION
+from plasmatui.checks.filesystems import MAX_FILE_SYSTEMS
 from plasmatui.checks.node_load import USAGE_ARGV, parse_usage, shortage_lines
 from plasmatui.checks.node_to_node_ports import (
     PeerPort,
@@ -38,11 +38,8 @@ from plasmatui.engine.health.machine_findings import MachineMonitor
 from plasmatui.engine.health.part_faults import SENSORS_SOURCE
 from plasmatui.engine.health.periodic_checks import PeriodicChecks
 from plasmatui.engine.health.system_faults import INSPECTION_COMMANDS, SystemInspection, SystemInspector
-from plasmatui.engine.health.system_faults import MAX_UNREADABLE_SECONDS as UNREADABLE_FOR  # noqa: F401 - released here
 from plasmatui.engine.health.systemd_journal_requests import read_node_journal
 from plasmatui.engine.health.uninspected_nodes import FirstInspectionTracker
-from plasmatui.engine.health.unreachable_nodes import REBOOT_GRACE_PERIOD as REBOOT  # noqa: F401 - released here
-from plasmatui.engine.health.unreachable_nodes import VISIBLE_BOOT_GRACE_PERIOD as SEEN_BOOT  # noqa: F401 - released here
 from plasmatui.engine.health.unreachable_nodes import UnreachableNodes, describe_unreachable_bmc_or_services
 from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
@@ -61,6 +58,7 @@ from plasmatui.remote.isolated_queries import output_of, run_isolated_queries
 from plasmatui.remote.lldp import LLDP_ARGV, parse_switch_ports
 from plasmatui.remote.system_facts import read_facts
 from plasmatui.remote.units import is_ignored
+from plasmatui.storage.full_threshold import MIN_FREE_FRACTION
 from plasmatui.storage.smart import PROBE_ARGV
 from plasmatui.text import clean_line
 

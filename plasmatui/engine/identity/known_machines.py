@@ -19,7 +19,8 @@ from plasmatui.base.background import BackgroundJob, CatchCrashes
 from plasmatui.base.host_nics import hardware_macs
 from plasmatui.engine.health.finding_publisher import RaisedFindings
 from plasmatui.engine.state.store import Store
-from plasmatui.inventory.inventory import Inventory, SshEntry
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import SshEntry
 from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model import identity
 from plasmatui.model.boot import Signal

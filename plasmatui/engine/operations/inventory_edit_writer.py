@@ -7,7 +7,8 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 from plasmatui.engine.interfaces import ProblemError
-from plasmatui.inventory.text.edit import Edit, EditError, Editor
+from plasmatui.inventory.text.edit import Edit, Editor
+from plasmatui.inventory.text.splice import EditError
 from plasmatui.operations.runner.site_access import InventoryEdit
 
 

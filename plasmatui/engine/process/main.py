@@ -28,7 +28,7 @@ from plasmatui.engine.process.process_setup import (
     set_up_log,
     use_separate_dns_threads,
 )
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.orders import ORDERS
 from plasmatui.operations.kind_registry import kind_of_order_type

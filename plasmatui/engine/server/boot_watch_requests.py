@@ -20,7 +20,8 @@ from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.redact import Redactor
-from plasmatui.inventory.text.edit import EditError, Editor
+from plasmatui.inventory.text.edit import Editor
+from plasmatui.inventory.text.splice import EditError
 from plasmatui.journal.journal import JournalStore
 from plasmatui.model import wire
 from plasmatui.watch.lines.store import LineOrder

@@ -42,7 +42,8 @@ from plasmatui.model.event import (
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem, is_no_member
-from plasmatui.model.node import Finding, Node, NodeState, StageState
+from plasmatui.model.node import Finding, NodeState, StageState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NOWHERE, NodeRecord, OperationRecord, Origin
 from plasmatui.model.rows import Rows, settled, since, summarized, tally_of
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Lifecycle

@@ -12,8 +12,8 @@ from typing import Final
 from xml.parsers import expat
 
 from plasmatui.importing.machine import UnreadableListError
-from plasmatui.importing.size_limits import MAX_CELLS as MAX_CELLS
-from plasmatui.importing.tables.text_tables import MAX_ROWS, SheetRow
+from plasmatui.importing.size_limits import MAX_CELLS, MAX_ROWS
+from plasmatui.importing.tables.text_tables import SheetRow
 
 MAX_PART_BYTES: Final = 64 << 20
 """Most bytes of an unpacked part of the file."""

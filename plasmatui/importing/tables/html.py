@@ -8,7 +8,8 @@ from html.parser import HTMLParser
 from typing import Final
 
 from plasmatui.importing.files import SourceFile
-from plasmatui.importing.tables.text_tables import MAX_CELL_CHARS, MAX_ROWS, Sheet, SheetRow, TextRun, join_text_runs
+from plasmatui.importing.size_limits import MAX_ROWS
+from plasmatui.importing.tables.text_tables import MAX_CELL_CHARS, Sheet, SheetRow, TextRun, join_text_runs
 
 _MAX_COLUMNS: Final = 500
 _MAX_NESTING_DEPTH: Final = 100

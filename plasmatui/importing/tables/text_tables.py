@@ -13,8 +13,7 @@ from typing import Final, NamedTuple
 
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import UnreadableListError
-from plasmatui.importing.size_limits import CELL_SEPARATORS
-from plasmatui.importing.size_limits import MAX_ROWS as MAX_ROWS
+from plasmatui.importing.size_limits import CELL_SEPARATORS, MAX_ROWS
 
 MAX_CELL_CHARS: Final = 1000
 """Most characters of a cell that are read. A card's name and address take fifty."""

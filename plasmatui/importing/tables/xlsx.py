@@ -11,7 +11,8 @@ from typing import Final
 
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import UnreadableListError
-from plasmatui.importing.tables.grid import MAX_CELLS, MAX_SHEETS, SheetGrid, XmlAttributes, parse_xml_part
+from plasmatui.importing.size_limits import MAX_CELLS
+from plasmatui.importing.tables.grid import MAX_SHEETS, SheetGrid, XmlAttributes, parse_xml_part
 from plasmatui.importing.tables.styles import ExcelCellStyle, is_property_on, read_styles
 from plasmatui.importing.tables.text_tables import MAX_CELL_CHARS, Sheet, TextRun, clean_cell, join_text_runs
 

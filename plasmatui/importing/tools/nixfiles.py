@@ -7,9 +7,6 @@ import re
 from typing import Final
 
 from plasmatui.importing.files import SourceFile
-from plasmatui.importing.tools.plain_hives import is_nix, read_nix
-
-__all__ = ["flake_at", "is_nix", "may_be_hive", "read_nix"]
 
 _FLAKE_REFERENCE_RE: Final = re.compile(r"(?:path|github|gitlab|sourcehut|flake|git|(?:git|hg|tarball)\+\w+):")
 """nix manual, "Flake references"."""

@@ -12,14 +12,14 @@ from plasmatui.base.hostnames import canonical_host
 from plasmatui.inventory import fields, values
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
 from plasmatui.inventory.fields import Section, WrongError, describe, text
-from plasmatui.inventory.inventory import BmcEntry, PowerCommands, Ssh
-from plasmatui.inventory.machines import LONGEST_BMC_TIMEOUT, BmcOptions
+from plasmatui.inventory.machines import LONGEST_BMC_TIMEOUT, BmcEntry, BmcOptions, PowerCommands, Ssh
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.sections.consoles import read_console
 from plasmatui.inventory.sections.power import read_power
 from plasmatui.inventory.sections.references import read_secret, tls_reader
-from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence, shown
+from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence
 from plasmatui.model.quirks import QUIRKS
+from plasmatui.text import shown
 
 DRIVERS = ("ipmi", "redfish")
 PYGHMI = "pyghmi"

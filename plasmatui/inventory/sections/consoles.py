@@ -9,7 +9,7 @@ from pathlib import Path
 
 from plasmatui.inventory import fields, values
 from plasmatui.inventory.fields import Problems, Section, WrongError, describe, text
-from plasmatui.inventory.inventory import BmcConsole, BmcEntry
+from plasmatui.inventory.machines import BmcConsole, BmcEntry
 from plasmatui.inventory.sections.references import read_secret
 from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from plasmatui.inventory import fields, values
 from plasmatui.inventory.fields import Section, WrongError
-from plasmatui.inventory.inventory import Bond, Links
+from plasmatui.inventory.machines import Bond, Links
 from plasmatui.inventory.sections.bmcs import count_addresses
 from plasmatui.inventory.text.tree import Mapping, Sequence
 

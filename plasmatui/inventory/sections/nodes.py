@@ -12,21 +12,26 @@ from plasmatui.base.macs import parse_mac
 from plasmatui.inventory import fields, values
 from plasmatui.inventory.fields import Problems, Section, WrongError, describe
 from plasmatui.inventory.interfaces import Interface, are_whole_network, macs_of
-from plasmatui.inventory.inventory import BmcConsole, BmcEntry, Links, PowerCommands, Profile, SshEntry
-from plasmatui.inventory.machines import Booting, ConfigurationEntry
+from plasmatui.inventory.inventory import Profile
+from plasmatui.inventory.machines import (
+    BmcConsole,
+    BmcEntry,
+    Booting,
+    ConfigurationEntry,
+    Links,
+    PowerCommands,
+    SshEntry,
+)
 from plasmatui.inventory.ranges import MOST_NODES, ascending, expand, fold, meant_range, size
 from plasmatui.inventory.sections import booting
 from plasmatui.inventory.sections.bmcs import (
     BMC_KEYS,
-    CIPHER_SUITES,
-    DRIVERS,
     FIRMWARE_MODES,
     BmcDefaults,
     GroupDefaults,
     bmc_label,
     count_addresses,
     count_hosts,
-    read_bmc_settings,
     read_bmcs,
 )
 from plasmatui.inventory.sections.configuration import read_configurations
@@ -34,17 +39,12 @@ from plasmatui.inventory.sections.consoles import filled, read_consoles
 from plasmatui.inventory.sections.interfaces import read_interfaces
 from plasmatui.inventory.sections.links import read_links
 from plasmatui.inventory.sections.power import filled_power, read_power
-from plasmatui.inventory.sections.references import SECRET_KEYS, local_path, read_secret, tls_reader
 from plasmatui.inventory.sections.ssh import NODE_SSH_KEYS, read_entry
 from plasmatui.inventory.source import Places
 from plasmatui.inventory.text.splice import SPREAD_KEYS
-from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence, shown
-from plasmatui.model import node as words
-
-__all__ = [  # scripts import some from here that other modules define
-    "BMC_KEYS", "CIPHER_SUITES", "DRIVERS", "NODE_KEYS", "SECRET_KEYS", "BmcDefaults", "NodeReader", "Places",
-    "local_path", "read_bmc_settings", "read_secret", "tls_reader",
-]  # fmt: skip
+from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence
+from plasmatui.model import node_entry
+from plasmatui.text import shown
 
 T = TypeVar("T")
 
@@ -92,7 +92,7 @@ class NodeReader:
     defaults: BmcDefaults
     profiles: dict[str, Profile]
     places: Places
-    nodes: dict[str, words.Node]
+    nodes: dict[str, node_entry.Node]
     bmcs: dict[str, BmcEntry]
     ssh_entries: dict[str, SshEntry]
     groups: GroupDefaults | None = None
@@ -209,7 +209,7 @@ class NodeReader:
             outside_address = ""
             if name not in self.links and are_whole_network(interfaces, provisioning[index], production[index]):
                 outside_address = (ssh_entry or SshEntry()).address or production[index] or name
-            self.nodes[name] = words.Node(
+            self.nodes[name] = node_entry.Node(
                 name=name,
                 profile=profile,
                 macs=tuple(dict.fromkeys(mac for mac, _ in macs[index])),

@@ -12,7 +12,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.sections.consoles import read_command
 from plasmatui.inventory.source import Source
 from plasmatui.inventory.text.tree import Node, Sequence
-from plasmatui.model.node import Node as Machine
+from plasmatui.model.node_entry import Node as Machine
 
 ACTION_KEYS: Final = ("command", "help", "limit", "disruptive")
 HOOK_KEYS: Final = ("command", "limit")

@@ -7,7 +7,7 @@ from typing import Final
 
 from plasmatui.inventory import fields
 from plasmatui.inventory.fields import Problems, Section
-from plasmatui.inventory.inventory import PowerCommands
+from plasmatui.inventory.machines import PowerCommands
 from plasmatui.inventory.sections.consoles import fill, read_command
 from plasmatui.inventory.text.tree import Node, Scalar
 

@@ -7,7 +7,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from plasmatui.inventory import fields, values
-from plasmatui.inventory.fields import Problems, Section, close_to, describe, text
+from plasmatui.inventory.fields import Problems, Section, describe, text
+from plasmatui.inventory.near import close_to
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence
 

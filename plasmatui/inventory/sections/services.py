@@ -8,6 +8,7 @@ from dataclasses import replace
 from plasmatui.inventory import catalogue, fields, values
 from plasmatui.inventory.fields import Section, text
 from plasmatui.inventory.inventory import CLUSTER_KINDS, Profile, Service
+from plasmatui.inventory.near import close_to
 from plasmatui.inventory.sections import booting
 from plasmatui.inventory.sections.bmcs import FIRMWARE_MODES
 from plasmatui.inventory.sections.installer import read_installer
@@ -16,7 +17,7 @@ from plasmatui.inventory.sections.workloads import read_workload
 from plasmatui.inventory.source import Source
 from plasmatui.inventory.text.tree import Mapping, Scalar
 from plasmatui.inventory.text.tree import Node as TreeNode
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 
 PROFILE_KEYS = (
     "voter", "services", "disk_layout", "disk_unlock", "firmware", "arch", "build", "bios", "install", *booting.KEYS,
@@ -96,7 +97,7 @@ def read_services(
             base = replace(catalogue.KINDS[kind], name=name, kind=kind) if kind else None
         if base is None or not base.port:
             if entry.valid and entry.at("port") is None and (kind or entry.at("kind") is None):
-                hint = fields.close_to(name, services) or ", or the name of a known service"
+                hint = close_to(name, services) or ", or the name of a known service"
                 message = f"services.{name}: found no port for a service of your own, expected port: NUMBER{hint}"
                 source.problems.error(source.places["services", name], message)
             base = base or Service(name, 0)

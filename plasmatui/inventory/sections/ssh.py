@@ -7,7 +7,7 @@ from pathlib import Path
 
 from plasmatui.inventory import fields, values
 from plasmatui.inventory.fields import Section, text
-from plasmatui.inventory.inventory import Ssh, SshEntry
+from plasmatui.inventory.machines import Ssh, SshEntry
 from plasmatui.inventory.sections.references import local_path
 from plasmatui.inventory.text.tree import Node, Scalar
 

@@ -13,7 +13,7 @@ from plasmatui.inventory.sections.consoles import read_command
 from plasmatui.inventory.sections.own import HOOK_KEYS, read_own
 from plasmatui.inventory.source import Source
 from plasmatui.inventory.text import tree
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 
 _CLUSTER_KEYS: Final = ("ssh", "wrapper", "timeout")
 KEYS: Final = {

@@ -20,7 +20,8 @@ from plasmatui.base.files import sync_directory
 from plasmatui.base.macs import parse_mac
 from plasmatui.inventory.cards import cards_after_boot
 from plasmatui.inventory.checks import cross_check
-from plasmatui.inventory.inventory import Inventory, InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import Reading, decode, read, read_text
 from plasmatui.inventory.ranges import expand
 from plasmatui.inventory.sections.bmcs import with_host
@@ -28,12 +29,12 @@ from plasmatui.inventory.sections.nodes import NODE_KEYS
 from plasmatui.inventory.text import document, layout
 from plasmatui.inventory.text.content import content_of, values_of
 from plasmatui.inventory.text.document import Address, Change, OnOwnLines
+from plasmatui.inventory.text.layout import spliced
 from plasmatui.inventory.text.replacing import written_beside
-from plasmatui.inventory.text.splice import EditError, Entry, Value, spliced
-from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence, parse, shown
+from plasmatui.inventory.text.splice import EditError, Entry, Value
+from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence, parse
 from plasmatui.paths import portable
-
-__all__ = ["Edit", "EditError", "Editor", "Value"]
+from plasmatui.text import shown
 
 _BOM = "\ufeff"
 SECRET_FIELDS = ("password", "token", "kg")

@@ -9,7 +9,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from plasmatui.inventory.text.tree import DEEPEST, Mapping, Node, Scalar, parse, shown
+from plasmatui.inventory.text.tree import DEEPEST, Mapping, Node, Scalar, parse
+from plasmatui.text import shown
 
 Plain = str | int | float | bool | None | list["Plain"] | dict[str, "Plain"]
 """Types of a value. Aliases of one value share the same object."""

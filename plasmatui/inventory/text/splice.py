@@ -16,9 +16,7 @@ from ipaddress import IPv4Address
 from plasmatui.inventory.ranges import expand, fold
 from plasmatui.inventory.text import layout
 from plasmatui.inventory.text.content import values_of
-from plasmatui.inventory.text.layout import Splice
-from plasmatui.inventory.text.layout import line_end as line_end
-from plasmatui.inventory.text.layout import spliced as spliced
+from plasmatui.inventory.text.layout import Splice, spliced
 from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence
 
 Value = str | int | bool | Row["Value"] | Dictionary[str, "Value"]

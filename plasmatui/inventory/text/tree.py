@@ -14,7 +14,7 @@ from typing import Any
 import yaml
 
 from plasmatui.inventory.text.yaml_errors import explain
-from plasmatui.text import shown as shown
+from plasmatui.text import shown
 
 DEEPEST = 32
 """Most levels of nesting that are read. The schema needs six."""

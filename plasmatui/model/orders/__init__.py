@@ -6,7 +6,7 @@ import importlib
 import os
 from typing import TYPE_CHECKING, TypeAlias, Union
 
-from plasmatui.model.order import ORDERS as ORDERS
+from plasmatui.model.order import ORDERS as ORDERS  # complete only after the imports below
 from plasmatui.model.order import Act, BaseOrder
 
 _MODULES_LISTED_FIRST = ("power", "boot", "service", "update", "backup", "members", "credentials")

@@ -17,8 +17,8 @@ from plasmatui.backups.manifest import ETC_NIXOS_PART
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import BackupOrder, NodePlan, Order, Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import BackupOrder, NodePlan, Order
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import NIXOS_CONFIG_DIR, NodeData, default_backup_directory, read_node_data
 from plasmatui.operations.drain.temporary_service_stop import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT

@@ -19,8 +19,8 @@ from plasmatui.backups.manifest import Backup, BackupError, BackupPart
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
-from plasmatui.model.operation import BackupOrder, NodePlan, Order, RecoverClusterOrder, Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import BackupOrder, NodePlan, Order, RecoverClusterOrder
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.backup import restore_plan
 from plasmatui.operations.backup.backup_plan import services_to_back_up
 from plasmatui.operations.backup.node_data import default_backup_directory

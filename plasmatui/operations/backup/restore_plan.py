@@ -21,8 +21,8 @@ from plasmatui.backups.manifest import (
     read_backup,
 )
 from plasmatui.inventory.inventory import NO_UNIT, Service
-from plasmatui.model.operation import NodePlan, Order, RestoreOrder, Step
-from plasmatui.model.step import Case, Effect, Phase
+from plasmatui.model.operation import NodePlan, Order, RestoreOrder
+from plasmatui.model.step import Case, Effect, Phase, Step
 from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import default_backup_directory
 from plasmatui.operations.drain.temporary_service_stop import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from plasmatui.inventory.inventory import Service
-from plasmatui.model.operation import CertsRotateOrder, Step
-from plasmatui.model.step import Case, Effect, Phase
+from plasmatui.model.operation import CertsRotateOrder
+from plasmatui.model.step import Case, Effect, Phase, Step
 from plasmatui.operations.runner.site_access import SiteAccess
 
 STAGING_DIR: Final = "_new"

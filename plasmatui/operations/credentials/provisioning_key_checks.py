@@ -9,7 +9,8 @@ from plasmatui.base.files import write_atomic
 from plasmatui.certs.authorized_keys import has_key, with_key, without_key
 from plasmatui.certs.sshkeys import KeyFileError, public_key_line
 from plasmatui.flake.regeneration import generated_flake_directory, uses_generated_flake
-from plasmatui.inventory.inventory import Inventory, SshEntry
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import SshEntry
 from plasmatui.nix.install_configuration import Configuration
 from plasmatui.pxe.images.store import ImageStore, ImageStoreError, Manifest
 from plasmatui.pxe.render.site import FALLBACK_IMAGE

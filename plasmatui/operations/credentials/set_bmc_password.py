@@ -21,9 +21,9 @@ from plasmatui.bmc.password_change_verification import PasswordChangeReply, Whic
 from plasmatui.bmc.retries import retry_while_busy
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.text.edit import Editor
-from plasmatui.model.operation import NodePlan, Step
+from plasmatui.model.operation import NodePlan
 from plasmatui.model.orders.bmc import SetBmcPasswordOrder
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.install.inventory_changes import edit_inventory_step, run_inventory_edit, with_inventory_diff
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner import bmc_canary

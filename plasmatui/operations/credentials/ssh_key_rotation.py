@@ -26,9 +26,9 @@ from plasmatui.certs.sshkeys import (
     read_provisioning_key,
 )
 from plasmatui.flake.regeneration import uses_generated_flake
-from plasmatui.inventory.inventory import SshEntry
+from plasmatui.inventory.machines import SshEntry
 from plasmatui.inventory.nodesets import fold
-from plasmatui.inventory.text.edit import EditError
+from plasmatui.inventory.text.splice import EditError
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, SshKeysRotateOrder
 from plasmatui.operations.credentials import ssh_keys_plan

@@ -14,8 +14,7 @@ from pathlib import Path
 
 from plasmatui.inventory import initrd
 from plasmatui.model.command import CommandFailedError
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Step
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -91,8 +90,8 @@ async def _warn_if_key_differs(work: NodeWork) -> None:
 
     The node's key is kept, because another management host may trust it.
     """
-    from plasmatui.flake.deployed_settings import read_text_or_empty
     from plasmatui.nix.age_recipients import ssh_public_key_of
+    from plasmatui.pxe.render.kept_defaults import read_text_or_empty
 
     file = Path(work.site.inventory().secrets, work.node, initrd.HOST_KEY)
     ours = ssh_public_key_of((await asyncio.to_thread(read_text_or_empty, file)).encode(errors="replace"))

@@ -16,8 +16,7 @@ import msgspec
 from plasmatui import units
 from plasmatui.inventory.inventory import OwnCommand
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.words import StepResult
 from plasmatui.operations.custom_commands import CustomCommandJob
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError

@@ -15,8 +15,8 @@ import msgspec
 from plasmatui.model.command import CommandError, CommandFailedError
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.operation import DrainOrder, NodePlan, Order, Step, UndrainOrder
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import DrainOrder, NodePlan, Order, UndrainOrder
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.drain.cordon_workloads import (
     VM_SERVICE,

@@ -9,9 +9,8 @@ from typing import Final
 
 from plasmatui.model.command import CommandFailedError
 from plasmatui.model.event import LifecycleChanged
-from plasmatui.model.operation import Step
 from plasmatui.model.standing import open_clusters_of
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.drain.dependent_units import start_dependents
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError

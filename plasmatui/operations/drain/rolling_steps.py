@@ -14,8 +14,8 @@ import msgspec
 from plasmatui.inventory.windows import may_disturb
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.operation import NodePlan, RebootOrder, RollbackOrder, Step, UpdateOrder
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import NodePlan, RebootOrder, RollbackOrder, UpdateOrder
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import Lifecycle, StepResult, without_node
 from plasmatui.operations.drain.cordon_workloads import (
     cordon_and_empty,

@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.cluster.raft import STATUS_NEVER_STARTED
 from plasmatui.inventory.inventory import NO_UNIT, Service
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop

@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.backups.manifest import RaftStateAtBackup
 from plasmatui.inventory.inventory import Service
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.backup.node_data import ServiceData
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork

@@ -18,8 +18,7 @@ from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError, ProgramTimeoutError
 from plasmatui.model.evidence import OF_CERTIFICATES
 from plasmatui.model.health import STORAGE_MISSING
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Case, Phase
+from plasmatui.model.step import Case, Phase, Step
 from plasmatui.operations.custom_commands import health_hooks, run_health_hooks
 from plasmatui.operations.health_gate.baseline_from_monitoring import faulty_units, storage_expected_by_monitoring
 from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId, require_same_system_and_boot

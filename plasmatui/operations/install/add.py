@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
-from plasmatui.model.operation import AddOrder, NodePlan, Order, ProvisionOrder, Step
-from plasmatui.model.step import Phase
+from plasmatui.model.operation import AddOrder, NodePlan, Order, ProvisionOrder
+from plasmatui.model.step import Phase, Step
 from plasmatui.operations.install import provision
 from plasmatui.operations.install.bootstrap_or_join import join_note
 from plasmatui.operations.kind import implements

@@ -26,9 +26,10 @@ from plasmatui.inventory.secrets import SecretError, secrets_in
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import LifecycleChanged
-from plasmatui.model.node import Node
-from plasmatui.model.operation import NodePlan, Step
-from plasmatui.model.step import Effect
+from plasmatui.model.failed import POWER_CUT
+from plasmatui.model.node_entry import Node
+from plasmatui.model.operation import NodePlan
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.install import boot_order
@@ -39,7 +40,7 @@ from plasmatui.operations.power.boot import BOOT_TIMEOUT, power_up, power_up_ste
 from plasmatui.operations.power.boot_after_command import boot_started_by
 from plasmatui.operations.power.boot_goals import WRONG_BOOT_ERROR, NetworkBootGoal, SystemSshGoal, poll_until_reached
 from plasmatui.operations.power.boot_service_control import open_installer_offers, tell_boot_service_installed
-from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
+from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.power.virtual_cd import eject_if_kernel_runs
 from plasmatui.operations.runner.errors import ANSWER_STOP, NodeCancelledError, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.node_work import NodeWork

@@ -15,8 +15,7 @@ import msgspec
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Step
 from plasmatui.nix import boot_order
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.partition_label_clashes import disks_outside_layout

@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import Stage
 from plasmatui.nix import flake
 from plasmatui.nix.copy_progress import CopyRateMeter, copy_progress_of
@@ -15,8 +14,8 @@ from plasmatui.nix.evaluate_and_build import SYSTEM_BUILD_ATTRIBUTES, were_garba
 from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.tools import find_tool, tool_path
 from plasmatui.operations.install.copy_retry import copy_with_retry
-from plasmatui.operations.install.nix_calls import NixRunner
-from plasmatui.operations.install.system_build import BUILD_TIMEOUT, describe_installable, tool_environment
+from plasmatui.operations.install.nix_calls import BUILD_TIMEOUT, NixRunner
+from plasmatui.operations.install.system_build import describe_installable, tool_environment
 from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_output
 from plasmatui.operations.runner.local_jobs import StepJob
 from plasmatui.operations.runner.node_work import NodeWork

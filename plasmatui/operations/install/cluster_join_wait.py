@@ -12,16 +12,16 @@ from typing import TYPE_CHECKING
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.etcd import joining as etcd
 from plasmatui.operations.health_gate import wait_for_services
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.operations.runner.node_services import cluster_raft_groups as cluster_raft_groups
-from plasmatui.operations.runner.node_services import raft_groups_that_may_list as raft_groups_that_may_list
-from plasmatui.operations.runner.node_services import services_of as services_of
-from plasmatui.operations.runner.node_services import voting_groups_of as voting_groups_of
+from plasmatui.operations.runner.node_services import (
+    cluster_raft_groups,
+    services_of,
+    voting_groups_of,
+)
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess

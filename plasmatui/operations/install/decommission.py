@@ -13,8 +13,8 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.event import LifecycleChanged
-from plasmatui.model.operation import DecommissionOrder, DrainOrder, NodeDisks, NodePlan, Order, Step
-from plasmatui.model.step import Effect
+from plasmatui.model.operation import DecommissionOrder, DrainOrder, NodeDisks, NodePlan, Order
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.system import Disk
 from plasmatui.model.words import Lifecycle, Power
 from plasmatui.operations.drain import drain

@@ -12,8 +12,8 @@ import msgspec
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import SystemHeld
-from plasmatui.model.operation import NodeDisks, NodePlan, Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import NodeDisks, NodePlan
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.system import Disk
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.disks import erasing

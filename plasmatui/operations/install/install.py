@@ -14,8 +14,8 @@ import msgspec
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged
-from plasmatui.model.operation import InstallOrder, NodeDisks, NodePlan, Order, Step
-from plasmatui.model.step import Phase
+from plasmatui.model.operation import InstallOrder, NodeDisks, NodePlan, Order
+from plasmatui.model.step import Phase, Step
 from plasmatui.model.system import Disk
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.nix.disks import disks as nix_disks
@@ -50,7 +50,7 @@ from plasmatui.operations.install.installer_programs import check_programs, kexe
 from plasmatui.operations.install.kexec import RunningSystem, kexec_steps, start_installer, with_running_system
 from plasmatui.operations.install.lockout_check import check_reachable, lockout_notes
 from plasmatui.operations.install.new_system_check import verify_system_steps, wait_for_new_system
-from plasmatui.operations.install.nix_calls import NixProgressLine, NixRunner
+from plasmatui.operations.install.nix_calls import BUILD_TIMEOUT, NixProgressLine, NixRunner
 from plasmatui.operations.install.nixos_anywhere import NixosAnywhereRunner, nixos_anywhere_steps
 from plasmatui.operations.install.prerequisites import (
     RunningOs,
@@ -61,7 +61,6 @@ from plasmatui.operations.install.prerequisites import (
 )
 from plasmatui.operations.install.reachable_nic import check_login_nic
 from plasmatui.operations.install.system_build import (
-    BUILD_TIMEOUT,
     InstallTools,
     build_for_install,
     check_and_build_steps,

@@ -9,9 +9,10 @@ import asyncio
 
 import msgspec
 
-from plasmatui.inventory.text.edit import EditError, Editor
-from plasmatui.model.operation import NodePlan, Step
-from plasmatui.model.step import Effect
+from plasmatui.inventory.text.edit import Editor
+from plasmatui.inventory.text.splice import EditError
+from plasmatui.model.operation import NodePlan
+from plasmatui.model.step import Effect, Step
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import InventoryEdit, SiteAccess

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import NodePlan, Step
-from plasmatui.model.step import Effect
+from plasmatui.model.operation import NodePlan
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Stage
 from plasmatui.nix.disks.disks import Disk

@@ -14,8 +14,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Step
 from plasmatui.nix import network_trial
 from plasmatui.nix.install_configuration import Configuration
 from plasmatui.nix.network_trial import TRIAL_SECONDS, TrialState, trial_argv

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.findings import FINDINGS
-from plasmatui.model.operation import Step
+from plasmatui.model.step import Step
 from plasmatui.model.words import Stage
-from plasmatui.operations.disk_unlock.encrypted_boot_wait import wait_while_checking_boot as answers_while  # noqa: F401 - released here
 from plasmatui.operations.install.boot_order import boot_order_outcome
 from plasmatui.operations.power.boot_goals import SystemSshGoal
 from plasmatui.operations.power.boot_wait import wait_for_boot

@@ -12,8 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from plasmatui.model.event import LifecycleChanged
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Power, Stage
 from plasmatui.nix.disks.disks import Disk

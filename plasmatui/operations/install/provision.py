@@ -12,8 +12,8 @@ import msgspec
 
 from plasmatui.inventory.inventory import CLUSTER_KINDS
 from plasmatui.model.bmc import BootDevice, Device
-from plasmatui.model.operation import DrainOrder, NodePlan, Order, ProvisionOrder, ReprovisionOrder, Step
-from plasmatui.model.step import Effect
+from plasmatui.model.operation import DrainOrder, NodePlan, Order, ProvisionOrder, ReprovisionOrder
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.system import Disk
 from plasmatui.nix.disks.disks import BY_ID_PREFIX
 from plasmatui.operations.custom_commands import installed_hook_steps, run_installed_hook
@@ -22,7 +22,7 @@ from plasmatui.operations.drain.drain import drain_steps, take_out_of_service, w
 from plasmatui.operations.drain.restart_services import restart_services_on_failure
 from plasmatui.operations.install import answer_file_install, install
 from plasmatui.operations.install.bootstrap_or_join import join_note
-from plasmatui.operations.install.cluster_join_wait import join_steps, voting_groups_of, wait_for_join
+from plasmatui.operations.install.cluster_join_wait import join_steps, wait_for_join
 from plasmatui.operations.install.disk_checks import disks_from_running_system, unstable_names_question
 from plasmatui.operations.install.failure_before_wipe import restore_state_unless_wiped
 from plasmatui.operations.install.hardware import running_hardware_note
@@ -39,6 +39,7 @@ from plasmatui.operations.power.boot import (
 from plasmatui.operations.power.boot_service_control import skip_answer_file_nodes
 from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.runner.interfaces import RaftAbsence
+from plasmatui.operations.runner.node_services import voting_groups_of
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plans import find_powered_off
 from plasmatui.operations.runner.site_access import SiteAccess

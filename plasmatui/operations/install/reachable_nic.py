@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from plasmatui.model.findings import FINDINGS
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.nix.hardware import Hardware, Nic
 from plasmatui.nix.install_configuration import Configuration
 from plasmatui.operations.runner.errors import NodeFailedError

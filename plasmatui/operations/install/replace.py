@@ -15,10 +15,10 @@ import msgspec
 from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.text.edit import Editor
-from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOrder, Step
+from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOrder
+from plasmatui.model.step import Step
 from plasmatui.operations.install import provision
 from plasmatui.operations.install.bootstrap_or_join import join_note
-from plasmatui.operations.install.cluster_join_wait import raft_groups_that_may_list, voting_groups_of
 from plasmatui.operations.install.failure_before_wipe import restore_state_unless_wiped
 from plasmatui.operations.install.inventory_changes import (
     EDIT_INVENTORY_STEP,
@@ -38,6 +38,7 @@ from plasmatui.operations.power.confirmed_power_off import switch_off, switch_of
 from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.runner.errors import ANSWER_REPEAT, ANSWER_STOP, NodeCancelledError
 from plasmatui.operations.runner.interfaces import RaftAbsence
+from plasmatui.operations.runner.node_services import raft_groups_that_may_list, voting_groups_of
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import InventoryEdit, SiteAccess

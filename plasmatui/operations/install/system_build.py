@@ -7,8 +7,7 @@ import os
 from dataclasses import dataclass
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Phase
+from plasmatui.model.step import Phase, Step
 from plasmatui.nix import flake
 from plasmatui.nix.flake import BuildResult
 from plasmatui.nix.install_configuration import Configuration, configuration_argv, parse_configuration
@@ -16,9 +15,7 @@ from plasmatui.nix.local_programs import run_local
 from plasmatui.nix.nixos_anywhere import JSON_LOG_MIN_NIX_VERSION, SupportedOptions, parse_help
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment, parse_version
 from plasmatui.operations.install.build_on_node import defer_build_to_node
-from plasmatui.operations.install.nix_calls import BUILD_TIMEOUT as BUILD_TIMEOUT
-from plasmatui.operations.install.nix_calls import NixListener as Listener  # noqa: F401 - released here
-from plasmatui.operations.install.nix_calls import NixRunner
+from plasmatui.operations.install.nix_calls import BUILD_TIMEOUT, NixRunner
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess

@@ -5,9 +5,9 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from plasmatui.model.identity import FINDING
-from plasmatui.model.operation import NodePlan, Order, Step
+from plasmatui.model.operation import NodePlan, Order
 from plasmatui.model.orders.members import AcceptOrder
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.interfaces import IdentityCheckDepth

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from plasmatui.operations.install.cluster_join_wait import raft_groups_that_may_list
 from plasmatui.operations.runner.errors import STOP_CHOICE, NodeFailedError
+from plasmatui.operations.runner.node_services import raft_groups_that_may_list
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess

@@ -7,10 +7,9 @@ from functools import partial
 import msgspec
 
 from plasmatui.cluster.request_descriptions import describe_member_removal
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect, Phase
-from plasmatui.operations.install.cluster_join_wait import raft_groups_that_may_list
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_services import raft_groups_that_may_list
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess

@@ -17,7 +17,7 @@ from typing import Final
 
 from plasmatui.inventory.cards import cards_after_boot
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.inventory.text.edit import EditError
+from plasmatui.inventory.text.splice import EditError
 from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
 from plasmatui.operations.mac_learning_state import NetbootingNicsSnapshot, NicOwnerEvidence

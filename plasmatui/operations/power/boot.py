@@ -16,24 +16,21 @@ from plasmatui.inventory.machines import BootWay
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import BootOrder, NodePlan, Order
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import ConsoleStatus, Power, PowerAction, Stage, StepResult, without_node
 from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, is_nixos_installer
 from plasmatui.operations.kind import implements
 from plasmatui.operations.power import boot_service_control, netboot_image_check, virtual_cd
 from plasmatui.operations.power.address_learning import AddressLearner
 from plasmatui.operations.power.boot_after_command import boot_started_by, remember_current_boot
-from plasmatui.operations.power.boot_goals import SSH_PROBE_INTERVAL as PROBE  # noqa: F401 - released here
 from plasmatui.operations.power.boot_goals import WRONG_BOOT_ERROR, InstallerGoal, LoginPromptGoal, NetworkBootGoal
-from plasmatui.operations.power.boot_goals import is_ipxe_iso_still_trying as iso_still_tries  # noqa: F401 - released here
 from plasmatui.operations.power.boot_wait import (
     PRESS_POWER_BUTTON_TEXT,
     error_from_finding,
     is_powered_by_hand,
     wait_for_boot,
 )
-from plasmatui.operations.power.boot_wait import stopped_boot_error as why_stopped  # noqa: F401 - released here
 from plasmatui.operations.power.bootdev import (
     PERSISTENT_OVERRIDE_NOTE,
     REFUSED_IN_POST_NOTE,
@@ -52,11 +49,6 @@ from plasmatui.operations.power.power import (
 )
 from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.power.serial_port import learn_serial_port
-from plasmatui.operations.power.stalled_boot import BOOT_LOOP_TIMEOUT as LOOP_LIMIT  # noqa: F401 - released here
-from plasmatui.operations.power.stalled_boot import DHCP_STALL_GRACE as DHCP_GRACE  # noqa: F401 - released here
-from plasmatui.operations.power.stalled_boot import INSTALLER_HALT_GRACE as SETTLED  # noqa: F401 - released here
-from plasmatui.operations.power.stalled_boot import STALL_GRACE as GRACE  # noqa: F401 - released here
-from plasmatui.operations.power.stalled_boot import StallTimer as Standstill  # noqa: F401 - released here
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop

@@ -11,9 +11,9 @@ import msgspec
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import NodePlan
-from plasmatui.operations.runner.installer_offer_cleanup import LEGACY_UNIT_STATE_DIR as LEGACY_UNIT_STATE_DIR
-from plasmatui.operations.runner.installer_offer_cleanup import withdraw_boot_offer as withdraw_boot_offer
-from plasmatui.operations.runner.installer_offer_cleanup import writable_boot_state_files
+from plasmatui.operations.runner.installer_offer_cleanup import (
+    writable_boot_state_files,
+)
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferStore
 from plasmatui.pxe.installers.unexpected_requests import Arrival, ArrivalStore
 from plasmatui.pxe.service.install_once import INSTALLED, InstallStateStore, StateFileError

@@ -14,7 +14,7 @@ from typing import Final
 from plasmatui import units
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
-from plasmatui.model.failed import POWER_CUT as POWER_CUT  # released under this module
+from plasmatui.model.failed import POWER_CUT
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Power

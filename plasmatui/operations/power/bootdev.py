@@ -13,8 +13,8 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.event import BootDeviceSeen, FindingCleared, FindingRaised
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
-from plasmatui.model.operation import BootDeviceOrder, Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import BootDeviceOrder
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import implements
 from plasmatui.operations.power import virtual_cd

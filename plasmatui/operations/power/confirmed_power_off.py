@@ -8,8 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import Power, PowerAction, StepResult, without_node
 from plasmatui.operations.power.power import POWER_OFF_TIMEOUT, SOFT_OFF_TIMEOUT
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError

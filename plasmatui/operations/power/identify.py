@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from plasmatui.model.event import IdentifySeen
-from plasmatui.model.operation import IdentifyOrder, Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import IdentifyOrder
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.kind import implements
-from plasmatui.operations.runner.identify_light_timers import IdentifyLightTimers as IdentifyLightTimers
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT

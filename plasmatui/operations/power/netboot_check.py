@@ -16,7 +16,7 @@ import msgspec
 
 from plasmatui import __version__
 from plasmatui.inventory.inventory import BUILTIN, Inventory
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NodePlan, Order
 from plasmatui.operations.power.boot_service_control import open_installer_offers
 from plasmatui.operations.power.iso_check import skip_nodes_without_iso

@@ -13,7 +13,8 @@ import msgspec
 
 from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.model.operation import BootOrder, NodePlan, Step
+from plasmatui.model.operation import BootOrder, NodePlan
+from plasmatui.model.step import Step
 from plasmatui.operations.power.boot_service_control import open_installer_offers
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork

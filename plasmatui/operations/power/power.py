@@ -10,8 +10,8 @@ from functools import partial
 from plasmatui.bmc.controller import BmcError, InPostError
 from plasmatui.bmc.emulated_power_cycle import switch_off_and_on
 from plasmatui.model.bmc import BootDevice
-from plasmatui.model.operation import PowerOrder, Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import PowerOrder
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.operations.kind import FinalState, implements
 from plasmatui.operations.power import virtual_cd

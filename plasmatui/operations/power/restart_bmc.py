@@ -7,8 +7,8 @@ import contextlib
 from typing import TYPE_CHECKING
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.model.operation import RestartBmcOrder, Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import RestartBmcOrder
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop

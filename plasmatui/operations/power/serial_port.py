@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from plasmatui.inventory.machines import SerialPort
-from plasmatui.inventory.text.edit import EditError
+from plasmatui.inventory.text.splice import EditError
 from plasmatui.operations.runner.node_work import NodeWork
 
 

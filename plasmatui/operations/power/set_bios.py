@@ -9,9 +9,9 @@ import msgspec
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.bios import Bios, same_value
-from plasmatui.model.operation import NodePlan, Step
+from plasmatui.model.operation import NodePlan
 from plasmatui.model.orders.bmc import SetBiosOrder
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner import bmc_canary

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.model.operation import NodePlan, Order, Step, UndrainOrder
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import NodePlan, Order, UndrainOrder
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.operations.kind_registry import kind_of
 from plasmatui.operations.power.boot import BOOT_TIMEOUT

@@ -13,9 +13,11 @@ from plasmatui.bmc.controller import BmcError, InPostError, NoVirtualCdError
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.words import Stage
 from plasmatui.operations.power.boot_after_command import boot_started_by
-from plasmatui.operations.runner.inserted_iso import InsertedIso, boot_device_for_eject, find_inserted_iso
-from plasmatui.operations.runner.inserted_iso import eject_leftover_iso as eject_leftover_iso
-from plasmatui.operations.runner.inserted_iso import has_inserted_iso as has_inserted_iso
+from plasmatui.operations.runner.inserted_iso import (
+    InsertedIso,
+    boot_device_for_eject,
+    find_inserted_iso,
+)
 from plasmatui.operations.runner.journal_keys import VIRTUAL_CD_KEY_PREFIX
 from plasmatui.operations.runner.node_work import NodeWork
 

@@ -15,8 +15,8 @@ from msgspec.structs import replace
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemKind
-from plasmatui.model.operation import NodePlan, Order, RebootOrder, Step
-from plasmatui.model.step import Case, Effect, Phase
+from plasmatui.model.operation import NodePlan, Order, RebootOrder
+from plasmatui.model.step import Case, Effect, Phase, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Stage
 from plasmatui.nix.generations import SYSTEM_PROFILE

@@ -13,8 +13,8 @@ from typing import Final
 from plasmatui import units
 from plasmatui.model.command import CommandError
 from plasmatui.model.failed import OF_LOGIN, RUN_FAILED, RUN_LEFT_PROCESSES, RUN_UNFINISHED
-from plasmatui.model.operation import RebootOrder, Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.operation import RebootOrder
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.runner.earlier_command_check import require_no_running_command
 from plasmatui.operations.runner.errors import ANSWER_DONE, ANSWER_STOP, MAX_EVIDENCE_LINES, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork

@@ -19,9 +19,9 @@ from plasmatui import units
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
-from plasmatui.model.failed import NOT_RECOVERED
-from plasmatui.model.operation import BootOrder, NodePlan, Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.failed import NOT_RECOVERED, POWER_CUT
+from plasmatui.model.operation import BootOrder, NodePlan
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import PowerAction, Stage, StepResult, without_node
 from plasmatui.nix import system_history, trial_commands
@@ -42,7 +42,7 @@ from plasmatui.operations.power.boot import (
 )
 from plasmatui.operations.power.boot_goals import REBOOTED_TO_NETWORK_ERROR, SystemSshGoal
 from plasmatui.operations.power.boot_service_control import tell_boot_service_installed
-from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
+from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.power.bootdev import READ_OVERRIDE_STEP, with_firmware_mode
 from plasmatui.operations.power.power import cycle_or_power_on, restart_from_device
 from plasmatui.operations.recover import provider_rescue

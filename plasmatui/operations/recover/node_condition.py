@@ -19,19 +19,18 @@ from plasmatui.model.health import IN_INSTALLER, UNIT_FAILED, GroupState, Servic
 from plasmatui.model.judgement import Fault, judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Defect, Verdict
-from plasmatui.model.repairs import TREATMENTS
-from plasmatui.model.repairs import Repair as Repair  # released under this module
+from plasmatui.model.repairs import TREATMENTS, Repair
 from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.words import Health, Power, without_node
 from plasmatui.nix import boot_loader
 from plasmatui.nix.fallback_boot_entries import system_of_entry
-from plasmatui.operations.install.cluster_join_wait import voting_groups_of
 from plasmatui.operations.recover import provider_rescue
 from plasmatui.operations.recover.once_healthy_services import has_worked_on_system
 from plasmatui.operations.recover.service_units import find_down_units, service_unit_names
 from plasmatui.operations.recover.unresponsive_node import Liveness, read_liveness
 from plasmatui.operations.runner.confirmed_down import is_confirmed_down
 from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_services import voting_groups_of
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.update.generation_queries import parse_nixos_facts
 from plasmatui.operations.update.known_generations import load_known_generations

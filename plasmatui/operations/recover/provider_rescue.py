@@ -10,8 +10,7 @@ import asyncio
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Phase
+from plasmatui.model.step import Phase, Step
 from plasmatui.nix.disks.disks import find_disk
 from plasmatui.nix.running_network import READ_NETWORK_ARGV, parse_network
 from plasmatui.operations.install.disk_checks import read_disks

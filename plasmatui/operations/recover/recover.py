@@ -19,9 +19,9 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.command import CommandError
 from plasmatui.model.diagnosis import Cause, Installer
 from plasmatui.model.failed import NOT_RECOVERED
-from plasmatui.model.operation import NodePlan, Order, RecoverOrder, Step
+from plasmatui.model.operation import NodePlan, Order, RecoverOrder
 from plasmatui.model.repairs import FOR_LOGIN, TREATMENTS, Repair
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.words import Lifecycle, Power, PowerAction, RebootRule, StepResult, without_node
 from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
 from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock

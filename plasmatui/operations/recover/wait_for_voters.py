@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from plasmatui.inventory.nodesets import fold
-from plasmatui.operations.install.cluster_join_wait import voting_groups_of
 from plasmatui.operations.members.membership_checks import read_raft_groups
+from plasmatui.operations.runner.node_services import voting_groups_of
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT

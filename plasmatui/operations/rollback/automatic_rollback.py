@@ -16,12 +16,17 @@ from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.failed import BOOTLOADER_FAILED_ERROR, NOT_RECOVERED, UNEXPECTED_RESET_ERROR, may_have_lost_machine
+from plasmatui.model.failed import (
+    BOOTLOADER_FAILED_ERROR,
+    NOT_RECOVERED,
+    POWER_CUT,
+    UNEXPECTED_RESET_ERROR,
+    may_have_lost_machine,
+)
 from plasmatui.model.health import POWER_LOST
-from plasmatui.model.operation import Step
 from plasmatui.model.position import Rollback
 from plasmatui.model.repairs import FOR_POWER_LOSS, FOR_REJECTED_GENERATION, FOR_REJECTED_UPDATE
-from plasmatui.model.step import Case, Effect
+from plasmatui.model.step import Case, Effect, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.nix import trial_commands
@@ -43,7 +48,7 @@ from plasmatui.operations.health_gate.same_boot_check import (
 from plasmatui.operations.health_gate.verdict import GateFaults, find_preexisting_problems, find_regressions
 from plasmatui.operations.power.boot_after_command import boot_started_by
 from plasmatui.operations.power.boot_goals import REBOOTED_TO_NETWORK_ERROR, SystemSshGoal
-from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS_ERROR, wait_for_boot
+from plasmatui.operations.power.boot_wait import SHUTDOWN_HANGS_ERROR, wait_for_boot
 from plasmatui.operations.recover.unresponsive_node import (
     MAX_SELF_TEST_SECONDS,
     RESTART_BY_BMC_TIMEOUT,

@@ -8,9 +8,9 @@ import msgspec
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.operation import NodePlan, Order, RollbackOrder, Step
+from plasmatui.model.operation import NodePlan, Order, RollbackOrder
 from plasmatui.model.orders.update import RollbackTarget
-from plasmatui.model.step import Phase
+from plasmatui.model.step import Phase, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Lifecycle, RebootRule
 from plasmatui.nix import system_history

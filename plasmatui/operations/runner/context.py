@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
-from plasmatui.model.operation import NodeRecord, Origin, Pace, Step
+from plasmatui.model.operation import NodeRecord, Origin, Pace
+from plasmatui.model.step import Step
 from plasmatui.operations.runner.interfaces import RaftAbsence
 from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.rollout import OneAtATime, WaveScheduler

@@ -22,9 +22,9 @@ from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
 from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.judgement import boot_fault
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import NodePlan, Step, UnsafeStart
+from plasmatui.model.operation import NodePlan, UnsafeStart
 from plasmatui.model.order import traits_of
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.traits import Subject
 from plasmatui.model.typist import TYPING_TIMEOUT
 from plasmatui.model.words import StepResult

@@ -15,8 +15,8 @@ from plasmatui.model.consequences import Loss, LossKind, Work
 from plasmatui.model.event import SystemHeld
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import NodePlan, Order, ServiceHistory, Step, Summary
-from plasmatui.model.step import Effect
+from plasmatui.model.operation import NodePlan, Order, ServiceHistory, Summary
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.words import INSTALLED, Health, Lifecycle, Power
 from plasmatui.operations.kind_registry import kind_of
 from plasmatui.operations.runner.interfaces import KeyValueStore, RaftAbsence

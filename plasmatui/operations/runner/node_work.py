@@ -22,11 +22,11 @@ from plasmatui.bmc.controller import BmcError, Controller
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import Payload
 from plasmatui.model.failed import OF_LOGIN, may_have_lost_machine
-from plasmatui.model.operation import Basis, NodeRecord, RebootOrder, Step, StepRecord
+from plasmatui.model.operation import Basis, NodeRecord, RebootOrder
 from plasmatui.model.phases import Phases
 from plasmatui.model.position import Footprint
 from plasmatui.model.standing import position_of
-from plasmatui.model.step import Effect, Phase, record_of
+from plasmatui.model.step import Effect, Phase, Step, StepRecord, record_of
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, StepResult, without_node
 from plasmatui.operations.runner.bmc_identity_check import IdentityCheckingBmc

@@ -23,11 +23,10 @@ from plasmatui.model.operation import (
     PowerOrder,
     RollbackOrder,
     ServiceHistory,
-    Step,
 )
 from plasmatui.model.phases import ended
 from plasmatui.model.retries import kept_steps
-from plasmatui.model.step import Effect, Phase, StepRecord
+from plasmatui.model.step import Effect, Phase, Step, StepRecord
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.kind import FinalState
 from plasmatui.operations.kind_registry import command_name_of, kind_of, order_of

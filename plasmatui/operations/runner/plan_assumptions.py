@@ -18,11 +18,11 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.hazards import hazards_of
 from plasmatui.model.identity import FINDING, NEW_HARDWARE
 from plasmatui.model.node import NodeLock, NodeState
-from plasmatui.model.operation import Basis, NodePlan, NodeRecord, Order, RecoverOrder, ServiceHistory, Step, StepRecord
+from plasmatui.model.operation import Basis, NodePlan, NodeRecord, Order, RecoverOrder, ServiceHistory
 from plasmatui.model.orders.update import RollbackOrder, UpdateOrder
 from plasmatui.model.retries import kept_steps
 from plasmatui.model.starting import TO_BMCS
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Step, StepRecord
 from plasmatui.model.wire import Problem
 from plasmatui.operations.kind import FinalState
 from plasmatui.operations.kind_registry import kind_of

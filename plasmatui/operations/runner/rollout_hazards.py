@@ -17,9 +17,9 @@ import msgspec
 from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
 from plasmatui.model.health import FILE_SYSTEM_FAILED, STORAGE_MISSING
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import NodeRecord, Step
+from plasmatui.model.operation import NodeRecord
 from plasmatui.model.parts import Defect, Part, PartKind
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.step_history import StepHistory
 from plasmatui.trace.unexpected_answers import report_skipped_check

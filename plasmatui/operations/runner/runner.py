@@ -29,12 +29,11 @@ from plasmatui.model.operation import (
     PaceChoice,
     Plan,
     PowerOrder,
-    StepRecord,
 )
 from plasmatui.model.phases import Phases
 from plasmatui.model.retries import failed_nodes
 from plasmatui.model.starting import taken_back
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, StepRecord
 from plasmatui.model.system import flake_of
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import OperationState, StepResult

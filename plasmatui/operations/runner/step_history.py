@@ -5,8 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Mapping
 
-from plasmatui.model.operation import StepRecord
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, StepRecord
 from plasmatui.model.words import StepResult
 
 

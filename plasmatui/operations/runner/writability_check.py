@@ -11,10 +11,9 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from plasmatui.inventory.text.edit import EditError
 from plasmatui.inventory.text.replacing import check_writable
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect
+from plasmatui.inventory.text.splice import EditError
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.wire import Problem
 from plasmatui.operations.runner.site_access import SiteAccess
 

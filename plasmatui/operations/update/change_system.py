@@ -18,9 +18,8 @@ from plasmatui.model import consequences
 from plasmatui.model.command import CommandError, shown
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.operation import Step
 from plasmatui.model.position import Switch
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule
 from plasmatui.nix import generations, system_history, trial_commands

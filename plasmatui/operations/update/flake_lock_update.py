@@ -17,8 +17,8 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.base.files import write_atomic
-from plasmatui.model.operation import NodePlan, Step, UpdateOrder
-from plasmatui.model.step import Effect
+from plasmatui.model.operation import NodePlan, UpdateOrder
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.system import InputChange, LockedFlake, Pin, Renewal, flake_of
 from plasmatui.nix import lockfile
 from plasmatui.operations.runner.node_work import NodeWork

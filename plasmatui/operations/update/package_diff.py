@@ -18,7 +18,8 @@ from plasmatui.model.consequences import Change, Reboot, SharedDetail
 from plasmatui.model.health import machine_word
 from plasmatui.model.judgement import describe, judge
 from plasmatui.model.nixos_version import NixosVersion, downgrade_warning, parse_version
-from plasmatui.model.operation import NodePlan, Step, UpdateOrder
+from plasmatui.model.operation import NodePlan, UpdateOrder
+from plasmatui.model.step import Step
 from plasmatui.model.system import Mark, flake_of
 from plasmatui.model.words import without_node
 from plasmatui.nix import kernel_changes

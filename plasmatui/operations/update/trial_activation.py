@@ -9,8 +9,7 @@ import msgspec
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Effect, Phase
+from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.nix import generations, trial_commands
 from plasmatui.nix.switch_outcome import SwitchOutcome, SwitchResult
 from plasmatui.nix.tools import OutputError

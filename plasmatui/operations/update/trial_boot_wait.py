@@ -10,13 +10,13 @@ from typing import Final
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Case, Effect, Phase
+from plasmatui.model.failed import POWER_CUT
+from plasmatui.model.step import Case, Effect, Phase, Step
 from plasmatui.model.words import PowerAction, Stage
 from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
 from plasmatui.operations.power.boot_after_command import boot_started_by
 from plasmatui.operations.power.boot_goals import SystemSshGoal
-from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS_ERROR, wait_for_boot
+from plasmatui.operations.power.boot_wait import SHUTDOWN_HANGS_ERROR, wait_for_boot
 from plasmatui.operations.recover.unresponsive_node import (
     RESTART_BY_BMC_TIMEOUT,
     Liveness,

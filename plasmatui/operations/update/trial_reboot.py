@@ -14,8 +14,7 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.operation import Step
-from plasmatui.model.step import Case, Effect, Phase
+from plasmatui.model.step import Case, Effect, Phase, Step
 from plasmatui.model.words import RebootRule, Stage
 from plasmatui.nix import trial_commands
 from plasmatui.operations.health_gate.same_boot_check import (
@@ -236,7 +235,8 @@ def _reboot_argv(work: NodeWork) -> tuple[str, ...]:
 
 async def _repeat_reboot_if_lost(work: NodeWork, boot: str) -> None:
     """Send the reboot command again if the same boot continues, and has not begun to shut down."""
-    from plasmatui.remote.host import BOOT_ID, QUICK_COMMAND_TIMEOUT
+    from plasmatui.model.facts import BOOT_ID
+    from plasmatui.remote.host import QUICK_COMMAND_TIMEOUT
 
     goes_on = StopIfFails(("sh", "-c", "systemctl is-system-running | grep -qvx stopping"))
     again = (StopIfFails(("grep", "-qx", boot, BOOT_ID)), goes_on, _reboot_argv(work))

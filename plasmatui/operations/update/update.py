@@ -9,7 +9,8 @@ from collections.abc import Iterator
 import msgspec
 
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import NodePlan, Order, Step, UpdateOrder
+from plasmatui.model.operation import NodePlan, Order, UpdateOrder
+from plasmatui.model.step import Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule
 from plasmatui.operations.drain.rolling_steps import (

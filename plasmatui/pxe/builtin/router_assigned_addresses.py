@@ -20,7 +20,7 @@ from plasmatui.base.files import write_atomic
 from plasmatui.decoding import prepare_decoding
 from plasmatui.inventory.inventory import Inventory, Pxe
 from plasmatui.inventory.machines import BootWay
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 
 _RECENT_SIGHTING_SECONDS: Final = 60.0
 """Seconds for which a sighting is newer than what the kernel's neighbour table may say."""

@@ -19,8 +19,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.pxe.builtin.lease_holders import find_reserved_lease
 from plasmatui.pxe.builtin.leases import LEASES_FILE, Lease
 from plasmatui.pxe.builtin.network_survey import NetworkSurvey
-from plasmatui.pxe.builtin.pool import assigned_addresses, local_pool_addresses
-from plasmatui.pxe.builtin.pool import with_pool as with_pool
+from plasmatui.pxe.builtin.pool import assigned_addresses, local_pool_addresses, with_pool
 from plasmatui.pxe.builtin.status import DhcpMode
 from plasmatui.pxe.render import arch, dnsmasq
 from plasmatui.pxe.render.quoting import DNSMASQ, UnquotableTextError

@@ -8,7 +8,7 @@ from pathlib import Path
 from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.pxe.images.installer_ssh_access import lacks_keys
 from plasmatui.pxe.images.store import (
     INITRD_FILE,

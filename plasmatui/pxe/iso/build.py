@@ -12,7 +12,7 @@ from typing import Final
 
 from plasmatui.base import process
 from plasmatui.inventory.inventory import Inventory, SigningKey
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.pxe.images.signing import open_signer
 from plasmatui.pxe.images.store import ImageStoreError
 from plasmatui.pxe.iso import IsoError

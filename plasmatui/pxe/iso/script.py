@@ -6,7 +6,7 @@ from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.pxe.addresses import StaticAddress, provisioning_address, static_address_of
 from plasmatui.pxe.builtin.status import DhcpMode, last_status
 from plasmatui.pxe.iso import IsoError

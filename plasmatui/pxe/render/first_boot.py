@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 
 BOOTSTRAP_VOTER_COUNT = 3
 """Number of voters that bootstrap the cluster. If there are fewer voters, only one does."""

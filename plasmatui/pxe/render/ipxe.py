@@ -11,9 +11,10 @@ from collections.abc import Collection, Mapping, Sequence
 
 from plasmatui.pxe.render.command_line import check_length
 from plasmatui.pxe.render.kernel_arguments import (
-    DEFAULT_CONSOLE_ARGUMENTS as DEFAULT_CONSOLE_ARGUMENTS,  # released under this module
+    DEFAULT_CONSOLE_ARGUMENTS,
+    multi_nic_arguments,
+    without_consoles,
 )
-from plasmatui.pxe.render.kernel_arguments import multi_nic_arguments, without_consoles
 from plasmatui.pxe.render.netboot import NetbootScript
 from plasmatui.pxe.render.quoting import IPXE, Quoted, generated_header, render_template
 from plasmatui.pxe.render.site import IMAGES_FOLDER, PxeSite

@@ -20,7 +20,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
 from plasmatui.inventory.openings import Openings
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.pxe.addresses import StaticAddress, static_address_of
 from plasmatui.pxe.render.quoting import GENERATED_MARKER
 from plasmatui.pxe.render.site import BOOT_SCRIPT_PATH, HTTP_PREFIX, PxeSite

@@ -9,7 +9,7 @@ from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay, SerialPort
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.pxe.addresses import static_address_of
 from plasmatui.pxe.render.command_line import is_too_long
 from plasmatui.pxe.render.static_address import static_address_argument

@@ -18,7 +18,7 @@ from plasmatui.inventory.disk_layouts import layout_of, misfit
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory, Network
 from plasmatui.inventory.ranges import fold
-from plasmatui.inventory.sections.nodes import Places
+from plasmatui.inventory.source import Places
 from plasmatui.pxe.installers.answer_files import AnswersError, render_answers
 from plasmatui.pxe.render.dnsmasq import is_ambiguous_host_name
 from plasmatui.pxe.render.first_boot import bootstrap_voters

@@ -9,7 +9,8 @@ from pathlib import Path
 
 from plasmatui.inventory.builtin import with_card
 from plasmatui.inventory.checks import cross_check
-from plasmatui.inventory.inventory import Diagnostic, Inventory, InventoryError
+from plasmatui.inventory.diagnostics import Diagnostic, InventoryError
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import read, read_text
 from plasmatui.pxe.render.ipxe import RESCUE_PROFILE
 from plasmatui.pxe.render.lint import lint_nodes, lint_pxe_settings

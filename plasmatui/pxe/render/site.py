@@ -13,7 +13,7 @@ from pathlib import Path
 from plasmatui.inventory.builtin import IPXE_DIRECTORIES, IPXE_VARIABLE
 from plasmatui.inventory.inventory import Https, Inventory, Network, Pxe
 from plasmatui.inventory.machines import BootWay
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.pxe.render.arch import ARCHITECTURES, FirmwareArchitecture
 from plasmatui.pxe.render.kernel_arguments import DEFAULT_CONSOLE_ARGUMENTS, node_arguments
 

@@ -13,7 +13,7 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 
 from plasmatui.model.boot import WAITING_SCRIPT
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.pxe.installers.answer_files import REPORT_DONE_PATH, REPORT_FAILURE_PATH
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferPhase, OfferStore
 from plasmatui.pxe.installers.unexpected_requests import REQUEST_HOLD_SECONDS

@@ -11,9 +11,10 @@ from typing import Any, Final
 
 import msgspec
 
-from plasmatui.inventory.inventory import Https, Inventory, InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
+from plasmatui.inventory.inventory import Https, Inventory
 from plasmatui.inventory.loader import load
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.pxe.images.image_selection import image_name
 from plasmatui.pxe.images.one_time_image import find_image
 from plasmatui.pxe.images.store import ImageStore

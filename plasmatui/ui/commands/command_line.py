@@ -19,8 +19,6 @@ from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.text import shown
 from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.cli_interface import CliInvocation
-from plasmatui.ui.commands.commands_with_views import LOG_KINDS as LOG_KINDS  # released under this module
-from plasmatui.ui.commands.commands_with_views import OPS_SUBCOMMANDS as OPS_SUBCOMMANDS  # released under this module
 from plasmatui.ui.commands.commands_with_views import (
     CommandsWithViews,
     is_node_set,

@@ -13,6 +13,7 @@ from plasmatui.model.findingkind import Recipe
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.operation import BootOrder
 from plasmatui.model.orders.own import OwnOrder
+from plasmatui.model.repairs import RESCUE
 from plasmatui.model.words import Role
 from plasmatui.report.operation import awaits_answer
 from plasmatui.text import shown
@@ -142,7 +143,7 @@ class NodeActions:
     def action_rescue(self) -> None:
         targets = self._targets()
         if len(targets) == 1 and self._main.context.store.state_of(targets[0]).in_rescue:
-            self._open_recipe(next_step.RESCUE, targets[0])
+            self._open_recipe(RESCUE, targets[0])
             return
         self._main.setup_guide.offer_prerequisites(
             "boot", targets, lambda: self._main.operation_dialogs.open_dialog("boot", targets, BootOrder())

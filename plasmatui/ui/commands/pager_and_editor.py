@@ -6,7 +6,7 @@ import contextlib
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.text.place import line_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import ConfirmDialog

@@ -17,14 +17,14 @@ from plasmatui import units
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
-from plasmatui.model.operation import Order, PaceChoice, Plan
+from plasmatui.model.operation import Order, PaceChoice, Plan, order_words
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import Role
 from plasmatui.report import glyphs
 from plasmatui.report import plan_steps as report
 from plasmatui.report.lines import TextLine, TextPart, text_line
-from plasmatui.report.operation import order_words, without_store_paths
+from plasmatui.report.operation import without_store_paths
 from plasmatui.report.plan_details import (
     LABEL_WIDTH,
     detail_lines,

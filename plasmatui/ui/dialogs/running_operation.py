@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
-from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
+from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan, order_words
 from plasmatui.model.retries import can_start_anew, failed_nodes, plan_of_retry
 from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState
@@ -15,7 +15,6 @@ from plasmatui.report.operation import (
     further_evidence,
     group_by_failure_reason,
     operation_title,
-    order_words,
     question_text,
     running_step,
 )

@@ -21,10 +21,11 @@ from plasmatui.report.health import (
     short_finding_word,
     system_state_and_role,
 )
+from plasmatui.report.lines import Cell
 from plasmatui.report.node_summary import name_cell, role_style
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.columns import NARROWEST_NAME, WIDEST_NAME, natural_sort_key
-from plasmatui.ui.widgets.gridlayout import COLUMN_GAP, MARK_GUTTER_WIDTH, Cell, GridColumn
+from plasmatui.ui.widgets.gridlayout import COLUMN_GAP, MARK_GUTTER_WIDTH, GridColumn
 
 WORD_CELL_WIDTH = 12
 """Width in cells of the longest word with its glyph and the brackets of the cursor."""

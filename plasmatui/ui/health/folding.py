@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.ui.widgets.gridlayout import Cell
+from plasmatui.report.lines import Cell
 
 MIN_NODES_PER_SHARED_ROW = 4
 """Fewest nodes of a shared row. Three voters keep their own."""

@@ -21,7 +21,7 @@ from plasmatui.model import wire
 from plasmatui.model.health import NodeServices, Replication, Trend
 from plasmatui.model.words import Health
 from plasmatui.report.health import SORT_KEY_BY_HEALTH, raft_group_lines
-from plasmatui.report.lines import TextPart, text_line
+from plasmatui.report.lines import Cell, TextPart, text_line
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.health import cells, folding
 from plasmatui.ui.health.lines import describe_replication_check, raft_member_rows, selected_service_lines, service_rows
@@ -37,7 +37,7 @@ from plasmatui.ui.state.filter import NodeFilter
 from plasmatui.ui.state.store import ChangeTopic, StoreChanges
 from plasmatui.ui.widgets.boxes import BOX_BORDER_CELLS, Box
 from plasmatui.ui.widgets.grid import NodeGrid
-from plasmatui.ui.widgets.gridlayout import Cell, GridColumn, GridRow
+from plasmatui.ui.widgets.gridlayout import GridColumn, GridRow
 
 AGE_REFRESH_INTERVAL = 5.0
 """Seconds between two updates of ages."""

@@ -14,13 +14,14 @@ from typing import Any
 import msgspec
 
 from plasmatui.model.health import GroupState
-from plasmatui.model.node import Node, NodeState
+from plasmatui.model.node import NodeState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import Health, Power
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import BUSY_CONDITIONS, NodeProgress, sign_of
 from plasmatui.report.glyphs import Glyphs
+from plasmatui.report.lines import Cell
 from plasmatui.report.node import describe_boot_override, joined_finding_ids, system_label
-from plasmatui.report.node_summary import NodeStatus as NodeStatus
 from plasmatui.report.node_summary import (
     bmc_cell,
     coloured_cell,
@@ -30,12 +31,11 @@ from plasmatui.report.node_summary import (
     name_cell,
     node_status,
 )
-from plasmatui.report.node_summary import role_style as role_style
 from plasmatui.report.system_labels import describe_workloads, raft_role_of, revision_of
 from plasmatui.text import clean_line
 from plasmatui.ui.nodes.activity import ShownActivity, ShownReading
 from plasmatui.ui.widgets.drawing import Align
-from plasmatui.ui.widgets.gridlayout import COLUMN_GAP, MARK_GUTTER_WIDTH, Cell, GridColumn
+from plasmatui.ui.widgets.gridlayout import COLUMN_GAP, MARK_GUTTER_WIDTH, GridColumn
 
 
 class NodeColumn(msgspec.Struct, frozen=True):

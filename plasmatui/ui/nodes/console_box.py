@@ -14,7 +14,6 @@ from plasmatui.report.conditions import BROKEN_CONDITIONS, BUSY_CONDITIONS, Node
 from plasmatui.report.lines import TextPart
 from plasmatui.report.operation import is_visible_on_console
 from plasmatui.ui.context import context_of
-from plasmatui.ui.state.node_totals import shows_stopped_boot as shows_stopped_boot  # released under this module
 from plasmatui.ui.widgets.boxes import set_frame_title
 
 if TYPE_CHECKING:

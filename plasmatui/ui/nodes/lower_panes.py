@@ -3,10 +3,6 @@
 from __future__ import annotations
 
 from plasmatui.ui.context import context_of
-from plasmatui.ui.nodes.box_layout import MIN_WIDE_LAYOUT_WIDTH as MIN_WIDE_LAYOUT_WIDTH  # released under this module
-from plasmatui.ui.nodes.box_layout import (
-    MIN_WIDTH_FOR_ALL_BOXES as MIN_WIDTH_FOR_ALL_BOXES,  # released under this module
-)
 from plasmatui.ui.nodes.console_box import ConsoleBox
 from plasmatui.ui.nodes.detail_pane import NodeDetail
 from plasmatui.ui.nodes.server_log_tail import Tail

@@ -19,7 +19,6 @@ from plasmatui.report.fault_text import shorten_evidence
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.lost_majority import QUORUM_LOST
 from plasmatui.report.merged_steps import merge_steps
-from plasmatui.report.next_steps import RESCUE as RESCUE  # released under this module
 from plasmatui.report.operation_next_steps import command_step
 from plasmatui.report.problems import ListedProblem, ProblemSource
 from plasmatui.ui.context import Context

@@ -11,7 +11,8 @@ from plasmatui.model.boot import BootTimeline, StageSpan
 from plasmatui.model.event import OF_FINDINGS
 from plasmatui.model.judgement import judge
 from plasmatui.model.next_step import NextStep
-from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, StepRecord
+from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord
+from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, Severity, Stage, StepResult
 from plasmatui.report import boot as boot_report
 from plasmatui.report import glyphs, phase_table

@@ -6,12 +6,13 @@ from collections.abc import Collection, Iterable
 
 from rich.cells import cell_len
 
+from plasmatui.report.lines import Cell
 from plasmatui.report.system_labels import count_revisions, describe_workloads
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes import columns
 from plasmatui.ui.nodes.activity import shown_activity
 from plasmatui.ui.widgets.grid import NodeGrid
-from plasmatui.ui.widgets.gridlayout import Cell, GridColumn, GridRow
+from plasmatui.ui.widgets.gridlayout import GridColumn, GridRow
 
 _SCROLLBAR_WIDTH = 1
 

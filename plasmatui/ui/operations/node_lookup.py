@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from plasmatui.model.operation import NodeRecord, OperationRecord, UpdateOrder
-from plasmatui.model.retries import can_start_anew as can_start_anew  # released under this module
 from plasmatui.model.words import OperationState
 from plasmatui.ui.state.store import EngineStateStore
 

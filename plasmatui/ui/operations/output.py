@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from plasmatui import units
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model.boot import LogLine
-from plasmatui.model.operation import NodeRecord, StepRecord
-from plasmatui.model.step import Effect, Phase, PhaseState
+from plasmatui.model.operation import NodeRecord
+from plasmatui.model.step import Effect, Phase, PhaseState, StepRecord
 from plasmatui.model.words import StepResult
 from plasmatui.report import glyphs
 from plasmatui.report import operation as report

@@ -12,7 +12,8 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from plasmatui.model.node import Node, NodeState
+from plasmatui.model.node import NodeState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import Power
 from plasmatui.report.system_labels import revision_of
 

@@ -20,7 +20,8 @@ from plasmatui.model.boot import BootTimeline, SourceState, UnknownClient
 from plasmatui.model.event import AuditLine, EventLine
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem
-from plasmatui.model.node import Node, NodeState
+from plasmatui.model.node import NodeState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.pxe import PxeReply, PxeRequest
 from plasmatui.model.rows import settled

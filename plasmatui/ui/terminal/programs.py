@@ -11,7 +11,6 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from plasmatui.text import clean_line
-from plasmatui.ui.terminal.internals import toggle_mouse as toggle_mouse
 from plasmatui.ui.terminal.pacing import PacedApp
 
 _SIGNALS_MEANT_FOR_PROGRAM = (signal.SIGINT, signal.SIGQUIT)

@@ -10,7 +10,7 @@ from rich.segment import Segment
 from rich.style import Style
 from textual.strip import Strip
 
-from plasmatui.report.lines import Cell as Cell
+from plasmatui.report.lines import Cell
 from plasmatui.ui.widgets.drawing import Align, fit_to_width
 
 COLUMN_GAP: Final = 1

@@ -15,7 +15,7 @@ from typing import Final
 
 from plasmatui.inventory.nodesets import NodeSetError, resolve
 from plasmatui.inventory.text.tree import parse
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.nix.failures import explain_failure
 from plasmatui.nix.grub import parse_menu
 from plasmatui.nix.json_log import BuildLog

@@ -14,13 +14,15 @@ from random import Random
 from typing import Final
 
 from plasmatui.inventory.catalogue import SERVICES
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import TOP_KEYS, load
 from plasmatui.inventory.nodesets import NodeSetError, fold, resolve
 from plasmatui.inventory.report import check
-from plasmatui.inventory.sections.nodes import BMC_KEYS, NODE_KEYS
-from plasmatui.inventory.text.edit import EditError, Editor
-from plasmatui.model.node import Node
+from plasmatui.inventory.sections.bmcs import BMC_KEYS
+from plasmatui.inventory.sections.nodes import NODE_KEYS
+from plasmatui.inventory.text.edit import Editor
+from plasmatui.inventory.text.splice import EditError
+from plasmatui.model.node_entry import Node
 from plasmatui.text import is_clean
 from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.keymap import load_keymap

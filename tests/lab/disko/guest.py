@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import asyncssh
 import msgspec
 
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.nix.disks.layout import LAYOUT_NIX_FUNCTION, Layout
 from plasmatui.remote.host import Host
 from tests.lab.node.debian import build, cached

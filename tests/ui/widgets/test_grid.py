@@ -10,8 +10,9 @@ from textual.message import Message
 from textual.pilot import Pilot
 from textual.strip import Strip
 
+from plasmatui.report.lines import Cell
 from plasmatui.ui.widgets.grid import NodeGrid
-from plasmatui.ui.widgets.gridlayout import Cell, GridColumn, GridRow
+from plasmatui.ui.widgets.gridlayout import GridColumn, GridRow
 
 COLUMNS = [GridColumn("node", "NODE", 8), GridColumn("power", "POWER", 6), GridColumn("note", "NOTE", 10, flex=1)]
 

@@ -17,14 +17,12 @@ from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import FruField
 from plasmatui.offline.discovery import (
     MAX_LOGIN_REFUSALS,
-    MAX_SEARCH_ADDRESSES,
     DiscoveredBmc,
-    SearchTargetError,
-    expand_networks,
     read_bmcs_with_login,
     search_for_bmcs,
     with_hardware_inventory,
 )
+from plasmatui.offline.search_targets import MAX_SEARCH_ADDRESSES, SearchTargetError, expand_networks
 from plasmatui.sim.rack import Rack, RackOptions
 from plasmatui.trace import unexpected_answers
 

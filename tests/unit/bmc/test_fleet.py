@@ -14,7 +14,7 @@ import pytest
 from plasmatui.bmc.controller import Backoff, BmcError, BmcTarget, Console
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.fleet_member import FleetOptions
-from plasmatui.inventory.inventory import PowerCommands
+from plasmatui.inventory.machines import PowerCommands
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.event import BmcChanged, Event, PowerSeen

@@ -9,7 +9,7 @@ import pytest
 from plasmatui.bmc import emulated_power_cycle
 from plasmatui.bmc.command_power_driver import ProgramPowerController, parse_power_state
 from plasmatui.bmc.controller import BmcError, BmcTarget
-from plasmatui.inventory.inventory import PowerCommands
+from plasmatui.inventory.machines import PowerCommands
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.words import Power, PowerAction

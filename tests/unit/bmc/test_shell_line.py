@@ -9,7 +9,7 @@ import pytest
 from plasmatui.bmc.controller import BmcError, Console
 from plasmatui.bmc.lines import console_stream, ssh_console
 from plasmatui.bmc.lines.ssh_console import OpenShell, SshConsoleSource
-from plasmatui.inventory.inventory import BmcConsole
+from plasmatui.inventory.machines import BmcConsole
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.command import CommandError
 from plasmatui.trace import private

@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller
 from plasmatui.bmc.fallback_controller import TwoDriverController
-from plasmatui.inventory.inventory import BmcConsole
+from plasmatui.inventory.machines import BmcConsole
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.words import Power
 

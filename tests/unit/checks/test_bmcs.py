@@ -9,12 +9,14 @@ import pytest
 
 from plasmatui.checks import bmcs
 from plasmatui.checks.context import CheckContext
-from plasmatui.inventory.inventory import BmcConsole, BmcEntry, Inventory, Policy
+from plasmatui.inventory.inventory import Inventory, Policy
+from plasmatui.inventory.machines import BmcConsole, BmcEntry
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.answers import NodeAnswer
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.checks import CheckState
-from plasmatui.model.node import BmcState, ConsoleState, Node, NodeState
+from plasmatui.model.node import BmcState, ConsoleState, NodeState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import BmcStatus, ConsoleStatus
 
 

@@ -19,10 +19,12 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.interfaces import ClientId
 from plasmatui.engine.process.process_setup import make_directories
-from plasmatui.inventory.inventory import BmcEntry, Inventory, Policy
+from plasmatui.inventory.inventory import Inventory, Policy
+from plasmatui.inventory.machines import BmcEntry
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.event import BmcChanged, PowerSeen
-from plasmatui.model.node import BmcState, Node
+from plasmatui.model.node import BmcState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import Origin
 from plasmatui.model.words import BmcStatus, Power
 from plasmatui.paths import engine_paths

@@ -15,7 +15,7 @@ from plasmatui.cli.main import run
 from plasmatui.cli.node_sets import expand_plain_names
 from plasmatui.inventory import loader, ranges
 from plasmatui.inventory.nodesets import NodeSetError, resolve
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.watch.bundle import input_files, recordings
 from plasmatui.watch.bundle.bundle import BundleError
 

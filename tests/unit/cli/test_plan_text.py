@@ -8,7 +8,8 @@ from plasmatui.cli.orders.options import OrderOptions
 from plasmatui.cli.orders.plans import MAX_FULL_PLAN_LINES, _confirmation_lines, plan_lines, warn_about_skipped_nodes
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import Change, Consequences, GuardVerdict, Reboot, SharedDetail, WayBack
-from plasmatui.model.operation import InstallOrder, NodePlan, Pace, Plan, PowerOrder, Step, Summary, UpdateOrder
+from plasmatui.model.operation import InstallOrder, NodePlan, Pace, Plan, PowerOrder, Summary, UpdateOrder
+from plasmatui.model.step import Step
 from plasmatui.model.system import Disk
 from plasmatui.model.words import Power, PowerAction
 

@@ -24,7 +24,7 @@ from plasmatui.cli.settings import NoInventoryError, Settings
 from plasmatui.cli.show.team_commands import _parse_future_time
 from plasmatui.inventory import values
 from plasmatui.inventory.near import close_to
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import RecoverClusterOrder
 from plasmatui.paths import config_dir
 from tests.unit.cli.program import command, environment

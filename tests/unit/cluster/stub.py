@@ -21,7 +21,7 @@ from plasmatui.cluster.clients import ClusterClients
 from plasmatui.inventory import catalogue
 from plasmatui.inventory.inventory import Inventory, Profile, Service
 from plasmatui.inventory.secrets import Secret
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 
 DOMAIN = "example.com"
 CONTROL = ("chainfire", "flaredb", "iam", "plasmavmc", "fiberlb")

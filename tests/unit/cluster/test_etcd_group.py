@@ -18,7 +18,7 @@ from plasmatui.cluster.raft import RaftGroup
 from plasmatui.cluster.replication import check_replication
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import Health
 from tests.support.etcd import EtcdServers, etcd_servers
 

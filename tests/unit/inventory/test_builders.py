@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.nix.tools import nix_environment
 

@@ -11,7 +11,8 @@ from hypothesis import strategies as st
 
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.text import document, edit
-from plasmatui.inventory.text.edit import Edit, EditError, Editor
+from plasmatui.inventory.text.edit import Edit, Editor
+from plasmatui.inventory.text.splice import EditError
 
 TEXT = """\
 # Our rack. Ask Kim before changing it.

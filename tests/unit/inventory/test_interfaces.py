@@ -6,7 +6,7 @@ import pytest
 
 from plasmatui.flake.node_configs import render_flake
 from plasmatui.flake.node_networks import networkd_units
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.sections.interfaces import as_value
 from plasmatui.inventory.text.splice import flow

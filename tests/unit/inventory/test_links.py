@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.inventory.inventory import Bond, InventoryError, Links
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.machines import Bond, Links
 from plasmatui.inventory.text.edit import Editor
 
 HEAD = """\

@@ -15,9 +15,13 @@ from hypothesis import strategies as st
 from plasmatui.inventory import values
 from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.inventory.checks import CHECKS, CLUSTER_ACCESS, CREDENTIALS
-from plasmatui.inventory.inventory import Access, Diagnostic, Inventory, InventoryError, PowerCommands
+from plasmatui.inventory.diagnostics import Diagnostic, InventoryError
+from plasmatui.inventory.inventory import Access, Inventory
 from plasmatui.inventory.loader import CLUSTER_KEYS, TOP_KEYS, load
-from plasmatui.inventory.sections.nodes import BMC_KEYS, NODE_KEYS, SECRET_KEYS
+from plasmatui.inventory.machines import PowerCommands
+from plasmatui.inventory.sections.bmcs import BMC_KEYS
+from plasmatui.inventory.sections.nodes import NODE_KEYS
+from plasmatui.inventory.sections.references import SECRET_KEYS
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[2]

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from plasmatui.inventory.nodesets import NodeSetError, fold, groups, resolve
 from plasmatui.inventory.ranges import LARGEST, expand
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 
 NODES = (
     Node("node03", profile="control-plane", rack="r2", voter=True),

@@ -11,8 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.inventory.text.edit import Edit, EditError
+from plasmatui.inventory.text.edit import Edit
 from plasmatui.inventory.text.replacing import check_writable
+from plasmatui.inventory.text.splice import EditError
 
 NOBODY = 65534
 

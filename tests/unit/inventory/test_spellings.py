@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.ranges import ascending, expand
 from tests.unit.inventory.test_loader import HEAD, errors, load_text
 

@@ -6,8 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.inventory.inventory import Inventory, InventoryError, Ssh, SshEntry
+from plasmatui.inventory.diagnostics import InventoryError
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.machines import Ssh, SshEntry
 from plasmatui.inventory.text.edit import Editor
 
 HEAD = "version: 1\ncluster: {name: c}\n"

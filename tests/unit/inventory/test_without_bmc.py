@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from plasmatui.engine.hardware_backend import ControllerFactory, _bmc_targets
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 
 UUID = "4c4c4544-0042-3510-8054-b4c04f4d3732"

@@ -7,7 +7,7 @@ import subprocess
 import msgspec
 import pytest
 
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.nix.configured_nics import NETWORKS_NIX_FUNCTION, ConfiguredNetworks, NicMatch
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.hardware import parse_hardware

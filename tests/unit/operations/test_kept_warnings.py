@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from plasmatui.cluster.service_order import ClusterConfirmation, ServiceStep
-from plasmatui.inventory.text.edit import EditError
+from plasmatui.inventory.text.splice import EditError
 from plasmatui.model.command import Completed
 from plasmatui.model.consequences import Reboot
 from plasmatui.operations.drain import cordon_workloads, drain

@@ -8,7 +8,8 @@ import msgspec
 import pytest
 
 from plasmatui.journal.format1_steps import upgrade_node_record
-from plasmatui.model.operation import NodeRecord, StepRecord
+from plasmatui.model.operation import NodeRecord
+from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.health_gate.gate import record_baseline_health
 from plasmatui.operations.health_gate.verdict import HealthBaseline

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from plasmatui.flake.node_configs import configurable_nodes
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
 from plasmatui.pxe.installers.answer_files import MAX_TEMPLATE_BYTES, AnswersError, InstallerAnswers, render_answers

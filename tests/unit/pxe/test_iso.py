@@ -16,7 +16,7 @@ import pytest
 
 from plasmatui.base.host_nics import HostNic
 from plasmatui.cli.main import run
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import NodePlan
 from plasmatui.operations.power.iso_check import skip_nodes_without_iso

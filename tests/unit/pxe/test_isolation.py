@@ -6,7 +6,7 @@ from ipaddress import ip_address, ip_network
 import pytest
 
 from plasmatui.flake.regeneration import update_generated_flake
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.pxe.render.kept_defaults import find_kept_defaults, kept_flake_default_notices
 from tests.support.released_flakes import replace_in

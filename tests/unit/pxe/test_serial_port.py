@@ -3,7 +3,7 @@
 import pytest
 
 from plasmatui.flake import node_configs
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.pxe.render.ipxe import render_boot_script
 from plasmatui.pxe.render.netboot import NetbootScript
 from plasmatui.pxe.render.site import make_site

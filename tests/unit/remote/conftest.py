@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from tests.unit.remote.opensshd import SSHD, OpenSshd
 from tests.unit.remote.rig import Rig
 from tests.unit.watch.sources.sshd import Sshd

@@ -7,8 +7,9 @@ from pathlib import Path
 
 import asyncssh
 
-from plasmatui.inventory.inventory import Inventory, Ssh, SshEntry
-from plasmatui.model.node import Node
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import Ssh, SshEntry
+from plasmatui.model.node_entry import Node
 from plasmatui.remote.hosts import Hosts
 from tests.unit.remote.opensshd import OpenSshd
 from tests.unit.watch.sources.sshd import Sshd

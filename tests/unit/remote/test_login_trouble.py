@@ -15,7 +15,7 @@ import asyncssh
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.model.parts import Defect
 from plasmatui.paths import site_known_hosts
 from plasmatui.remote import inconclusive_results, login_keys

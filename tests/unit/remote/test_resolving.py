@@ -10,8 +10,8 @@ import subprocess
 import asyncssh
 import pytest
 
-from plasmatui.inventory.inventory import Ssh
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.paths import agents
 from plasmatui.remote import ssh_config, waiting

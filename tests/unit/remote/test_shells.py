@@ -12,7 +12,7 @@ from typing import Any
 import asyncssh
 import pytest
 
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.remote.console_device_shells import DeviceLogin, open_shell
 

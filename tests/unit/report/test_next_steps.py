@@ -8,6 +8,7 @@ from plasmatui.cli.main import run
 from plasmatui.cli.show.next_steps import next_step_lines, print_problems
 from plasmatui.model import repairs
 from plasmatui.model.diagnosis import Cause
+from plasmatui.model.evidence import BOOT
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind, WorkloadFacts
 from plasmatui.model.failed import FailedOperation
@@ -16,15 +17,8 @@ from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.life_signs import LastScreen, LifeSigns
 from plasmatui.model.next_step import ByHand, Run, Wait
-from plasmatui.model.node import (
-    Attempt,
-    BmcState,
-    Node,
-    NodeLock,
-    PlanCheck,
-    PowerState,
-    StageState,
-)
+from plasmatui.model.node import Attempt, BmcState, NodeLock, PlanCheck, PowerState, StageState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, ProvisionOrder, UpdateOrder
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.position import Footprint, NodePosition
@@ -32,7 +26,6 @@ from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Lifecycle, OperationState, Power, Stage
-from plasmatui.report import next_steps
 from plasmatui.report.fault_text import without_shown_facts
 from plasmatui.report.next_step_text import describe_next_step, next_step_json
 from plasmatui.report.next_steps import NextStepAdvisor
@@ -213,8 +206,8 @@ def test_boot_that_runs_is_waited_for_until_its_time_is_up():
     def step(begin):
         return site(node("n1", "login-lost", stage=StageState(Stage.FIRMWARE, begin, begin=begin))).next_step("n1")
 
-    assert step(NOW - 10) == Wait("n1 is booting.", NOW - 10 + next_steps.BOOT)
-    assert step(NOW - next_steps.BOOT).then.line == "recover n1"
+    assert step(NOW - 10) == Wait("n1 is booting.", NOW - 10 + BOOT)
+    assert step(NOW - BOOT).then.line == "recover n1"
 
 
 def test_node_whose_bmc_has_just_come_back_is_read_before_it_is_repaired():

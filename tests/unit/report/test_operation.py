@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace, StepRecord
-from plasmatui.model.step import Effect
+from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace
+from plasmatui.model.step import Effect, StepRecord
 from plasmatui.model.words import OperationState
 from plasmatui.report.operation import representative_node
 from plasmatui.report.slow_steps import describe_if_slow

@@ -2,17 +2,8 @@
 
 import pytest
 
-from plasmatui.model.operation import (
-    NodePlan,
-    Pace,
-    Plan,
-    RebootOrder,
-    RecoverClusterOrder,
-    RecoverOrder,
-    Step,
-    Summary,
-)
-from plasmatui.model.step import Effect
+from plasmatui.model.operation import NodePlan, Pace, Plan, RebootOrder, RecoverClusterOrder, RecoverOrder, Summary
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.system import Disk
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import to_plain_text

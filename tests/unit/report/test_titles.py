@@ -11,9 +11,9 @@ from plasmatui.model.health import LOGIN_REFUSED
 from plasmatui.model.judgement import boot_fault_behind_outage
 from plasmatui.model.life_signs import LifeSigns, Passphrase
 from plasmatui.model.node import BmcState, Finding, StageState
-from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RebootOrder, StepRecord
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RebootOrder
 from plasmatui.model.parts import ZFS, Defect, Part, PartKind, Verdict
-from plasmatui.model.step import Phase
+from plasmatui.model.step import Phase, StepRecord
 from plasmatui.model.words import OperationState, Severity, Stage
 from plasmatui.remote.connection_errors import AgentGoneError, ConnectError, ConnectFailure, login_defect
 from plasmatui.report.failure_cause import finding_behind_node_failure

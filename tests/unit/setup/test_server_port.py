@@ -2,7 +2,7 @@
 
 import pytest
 
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.setup import ssh_servers
 
 

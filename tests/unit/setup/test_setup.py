@@ -12,7 +12,7 @@ import pytest
 
 from plasmatui.certs.sshkeys import create_key_if_missing, public_key_or_empty
 from plasmatui.inventory.loader import load
-from plasmatui.inventory.text.edit import EditError
+from plasmatui.inventory.text.splice import EditError
 from plasmatui.pxe.builtin.status import BootServerFault, BootServerStatus
 from plasmatui.setup.files import SetupFiles
 from plasmatui.setup.flake import UnreadableDisksError, read_disk_candidates

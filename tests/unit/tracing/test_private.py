@@ -19,8 +19,8 @@ from plasmatui.engine.trace.recent_exchanges import RecentExchanges
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
 from plasmatui.model.exchange import Exchange
-from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RebootOrder, StepRecord, UpdateOrder
-from plasmatui.model.step import Effect
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RebootOrder, UpdateOrder
+from plasmatui.model.step import Effect, StepRecord
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.paths import engine_paths
 from plasmatui.text import clean_line

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.model.node import Node, NodeState, PowerState
+from plasmatui.model.node import NodeState, PowerState
+from plasmatui.model.node_entry import Node
 from plasmatui.model.words import Power
 from plasmatui.ui.state.filter import parse_filter
 

@@ -9,7 +9,7 @@ import pytest
 from plasmatui.inventory.inventory import BUILTIN, Pxe
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.model.event import FindingCleared
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.operations.power import firewall_detection
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.watch.parsers.dnsmasq import DnsmasqParser

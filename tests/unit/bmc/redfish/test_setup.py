@@ -11,8 +11,9 @@ from plasmatui.bmc.redfish.controller import RedfishController
 from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.checks.bios import installation_problems
 from plasmatui.engine.hardware_backend import _bmc_targets
-from plasmatui.inventory.inventory import InventoryError, Ssh
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.machines import Ssh
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bios import Bios
 from plasmatui.model.words import Power

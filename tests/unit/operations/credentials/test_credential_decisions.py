@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock, MagicMock, Mock
 import pytest
 
 from plasmatui.certs.sshkeys import create_key_if_missing, public_key_line
-from plasmatui.inventory.inventory import SshEntry
+from plasmatui.inventory.machines import SshEntry
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, SshKeysRotateOrder
 from plasmatui.operations.credentials import (

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from plasmatui.model.command import Completed
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.system import Disk
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.operations.install import disk_checks

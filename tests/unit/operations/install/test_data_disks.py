@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from plasmatui.model.command import Completed
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NodePlan
 from plasmatui.model.system import Disk as Confirmed
 from plasmatui.nix.disks.blank import Occupancy, occupancy_of

@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.model.command import CommandError
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NodeDisks, NodePlan
 from plasmatui.nix.disks.disks import Disk, parse_disks
 from plasmatui.nix.disks.erasing import EraseJob, EraseMethod

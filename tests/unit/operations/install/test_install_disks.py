@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from plasmatui.model.command import Completed
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.install_configuration import Configuration

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.system import Disk as Confirmed
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.layout import Layout

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.model.consequences import Consequences, Reboot
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NodePlan, Pace, Plan, RebootOrder
 from plasmatui.operations.drain.rolling_steps import plan_rolling_waves
 from plasmatui.operations.runner.interfaces import NoIdentities

@@ -14,6 +14,7 @@ from plasmatui.model.operation import NodePlan
 from plasmatui.model.step import Effect, Step
 from plasmatui.operations.power import boot_service_control
 from plasmatui.operations.runner import writability_check
+from plasmatui.operations.runner.installer_offer_cleanup import withdraw_boot_offer
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferPhase, OfferStore
 from plasmatui.pxe.service.install_decision import boots_from_disk_since
@@ -90,7 +91,7 @@ def work(tmp_path):
 def test_an_operation_withdraws_only_its_own_offer(work, owner, stays):
     work.offers.update("n1", lambda _: owner and InstallerOffer(owner, time.time() + 60))
     assert (
-        boot_service_control.withdraw_boot_offer(work.site.inventory(), "n1", "own"),
+        withdraw_boot_offer(work.site.inventory(), "n1", "own"),
         list(work.offers.awaiting_boot()),
     ) == (
         "",

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives import serialization
 
 from plasmatui.checks.pxe_server_https import check_https_port
 from plasmatui.cli.main import run
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.pxe.render import dnsmasq, firewall
 from plasmatui.pxe.render.site import make_site

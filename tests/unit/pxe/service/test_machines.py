@@ -10,7 +10,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.pxe.installers.offers import InstallerOffer, OfferStore
 from plasmatui.pxe.service import neighbours
 from plasmatui.pxe.service.install_once import InstallStateStore

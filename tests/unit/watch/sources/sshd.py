@@ -10,7 +10,7 @@ from pathlib import Path
 
 import asyncssh
 
-from plasmatui.inventory.inventory import Ssh
+from plasmatui.inventory.machines import Ssh
 from plasmatui.remote.other_host_connections import Connections
 
 
