@@ -22,6 +22,7 @@ SAMPLES = 18
 
 async def draw(keys: tuple[str, ...], size: tuple[int, int], theme: str, ascii_only: bool, update: bool) -> str:
     """Start a rack and an engine, open the screen without a terminal, press the keys, and give back what is drawn."""
+    from plasmatui.cli.open_tui import real_commands
     from plasmatui.client import connect_or_start
     from plasmatui.model import wire
     from plasmatui.model.operation import ProvisionOrder, UpdateOrder
@@ -38,7 +39,7 @@ async def draw(keys: tuple[str, ...], size: tuple[int, int], theme: str, ascii_o
     async with Rack(options) as rack:
         engine = await connect_or_start(rack.inventory_path, kind="cli", read_only=False)
         try:
-            app = PlasmatuiApp(TuiOptions(rack.inventory_path, theme=theme, ascii=ascii_only))
+            app = PlasmatuiApp(TuiOptions(rack.inventory_path, real_commands, theme=theme, ascii=ascii_only))
             async with app.run_test(size=size) as pilot:
                 store = app.context.store
                 for _ in range(6000):

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 
 import msgspec
 
@@ -29,8 +28,7 @@ from plasmatui.nix.multi_node_output import LineAttributor
 from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
 from plasmatui.nix.output_lines import display_line, is_noise
 from plasmatui.nix.plain_output import plain_text_lines
-from plasmatui.watch.bundle.bundle import INSTALLER_FORMATS, Bundle, BundleError, BundleFile, read_bundle
-from plasmatui.watch.bundle.replay import replay_bundle
+from plasmatui.watch.bundle.bundle import INSTALLER_FORMATS, Bundle, BundleError, BundleFile
 
 EVIDENCE_KEPT = 3
 _INDEX_BY_STAGE = {stage: place for place, stage in enumerate(Stage)}
@@ -56,16 +54,6 @@ class _InstallationOutput:
     @property
     def has_finished(self) -> bool:
         return self.parser.state.done or is_finished(self.lines)
-
-
-def replay_all(directory: Path, warn: Warn) -> dict[str, tuple[BootTimeline, ...]]:
-    """Return all boots of each node, the latest last. `warn` is called with problems of a file.
-
-    Raises:
-        BundleError: the bundle cannot be read.
-    """
-    bundle = read_bundle(directory)
-    return join_installations(bundle, replay_bundle(bundle, warn), warn)
 
 
 def join_installations(

@@ -11,7 +11,6 @@ Control sequences: ECMA-48 5th edition, sections 5.3 to 5.6 and 8.3; xterm's `ct
 
 from __future__ import annotations
 
-import codecs
 import re
 import unicodedata
 from typing import Final
@@ -109,26 +108,6 @@ def decode(data: bytes) -> str:
 def is_clean(text: str) -> bool:
     """Whether `clean_line` would not change this text, except for its length."""
     return text.isprintable() and (text.isascii() or _VARIABLE_WIDTH_RE.search(text) is None)
-
-
-class StreamDecoder:
-    """Decodes UTF-8 from chunks of any size.
-
-    A character that is split between two chunks is returned with the second.
-    """
-
-    def __init__(self) -> None:
-        self._decoder = codecs.getincrementaldecoder("utf-8")("replace")
-
-    def feed(self, data: bytes) -> str:
-        """Return the characters that this chunk completes. They are not cleaned yet."""
-        return self._decoder.decode(data)
-
-    def finish(self) -> str:
-        """Return the rest at the end of the stream (U+FFFD for an incomplete character), and reset the decoder."""
-        rest = self._decoder.decode(b"", final=True)
-        self._decoder.reset()
-        return rest
 
 
 class ConsoleDecoder:

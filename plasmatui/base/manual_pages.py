@@ -97,24 +97,9 @@ class ManualPage:
         return sections
 
     def find_section(self, heading: str) -> ManualSection | None:
-        """Return the section with exactly this heading or anchor. One that has moved may be on another page."""
+        """Return the section with exactly this heading or anchor."""
         anchor = anchor_of(heading)
-        return self._section_on_this_page(anchor) or self.moved_sections().get(anchor)
-
-    def _section_on_this_page(self, anchor: str) -> ManualSection | None:
         return next((section for section in self.sections() if section.anchor == anchor), None)
-
-    def moved_sections(self) -> dict[str, ManualSection]:
-        """Return the sections that were renamed or moved away since a release, by their former anchors."""
-        from plasmatui import knowledge  # it loads YAML, which most commands do without
-
-        moved = {}
-        for former, target in knowledge.read_yaml_file("moved_sections").get(self.name, {}).items():
-            name, _, anchor = target.partition("#")
-            page = find_page(name)
-            if page is not None and (section := page._section_on_this_page(anchor)):
-                moved[former] = section
-        return moved
 
     def linked_file(self, target: str) -> Path:
         """Return the file that a link of this page leads to."""

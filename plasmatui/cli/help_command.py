@@ -89,23 +89,23 @@ def _page_named(name: str) -> ManualPage:
 def _text_under_heading(page: ManualPage, heading: str, width: int) -> str:
     if not heading:
         return page_text(page, page.text(), width)
-    return "\n\n".join(page_text(section.page, section.text, width) for section in _sections_named(page, heading))
+    return "\n\n".join(page_text(page, section.text, width) for section in _sections_named(page, heading))
 
 
 def _sections_named(page: ManualPage, heading: str) -> list[ManualSection]:
-    """Return the section with this heading, or else all sections whose present or former headings have its words."""
+    """Return the section with this heading, or else all sections whose headings have its words."""
     exact = page.find_section(heading)
     if exact is not None:
         return [exact]
     words = anchor_of(heading).split("-")
     found: list[ManualSection] = []
-    present = [(section.anchor, section) for section in page.sections()[1:]]
-    for anchor, section in (*present, *page.moved_sections().items()):
+    for section in page.sections()[1:]:
         is_included = any(section.text in earlier.text for earlier in found)
-        if not is_included and all(word in anchor for word in words):
+        if not is_included and all(word in section.anchor for word in words):
             found.append(section)
     if not found:
-        hint = f"`{help_command(help_topic_of(page))} --list` lists its headings"
+        search = f"plasmatui help --search {shlex.join(filter(None, words))}"
+        hint = f"`{help_command(help_topic_of(page))} --list` lists its headings, and `{search}` searches the manual"
         raise Failure(EXIT_USAGE, f"the page {page.name} has no heading with {heading!r}", hint)
     return found
 

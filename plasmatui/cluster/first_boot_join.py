@@ -14,8 +14,6 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.cluster.raft import RaftGroup
-from plasmatui.cluster.service_order import check_node_has_joined
 from plasmatui.cluster.untrusted_json import as_object, clean_json, text_field
 from plasmatui.text import clean_line
 
@@ -209,19 +207,3 @@ def join_progress_from_lines(group: str, lines: Iterable[str]) -> JoinProgress:
         if parsed is not None:
             found = apply_join_line(found, parsed)
     return found
-
-
-def confirm_with_member_list(join_progress: JoinProgress, group: RaftGroup, node: str) -> JoinProgress:
-    """Compare the progress with the group's member list, which alone proves that a node is a voter.
-
-    If a node logs that it has joined but a readable group does not list it, it is still joining. If the group lists it
-    as healthy, an earlier refusal no longer counts.
-    """
-    confirmation = check_node_has_joined(group, node)
-    member = group.member_on_node(node)
-    if confirmation.is_confirmed and member is not None:
-        state = JoinState.VOTER if member.is_voter else JoinState.JOINED
-        return replace(join_progress, state=state, message=confirmation.message, reason="", remedy="", finding_id="")
-    if join_progress.state is JoinState.JOINED and group.is_readable:
-        return replace(join_progress, state=JoinState.JOINING, message=confirmation.message)
-    return join_progress

@@ -47,10 +47,6 @@ class ClusterConfirmation:
     is_majority_lost: bool = False
 
 
-def unit_name_of(service: str) -> str:
-    return f"{service}.service"
-
-
 def stop_steps(services: Iterable[str], inventory: Inventory) -> tuple[ServiceStep, ...]:
     """Return the steps that stop all of a node's services that have a unit."""
     first, raft, others = _split_vm_raft_and_other(services, inventory)

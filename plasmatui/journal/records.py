@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui import __version__
-from plasmatui.journal.format1_steps import known_step, upgrade_node_record
+from plasmatui.journal.format1_steps import is_known_step, upgrade_node_record
 from plasmatui.model.operation import RECORD_FORMAT, NodeRecord, OperationRecord, Order, Pace, UnknownOrder
 from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, StepResult
@@ -84,8 +84,6 @@ def interpret_decoded_record(record: OperationRecord, *, has_ended: bool, unknow
     The result is that of `read_record`. `unknown_reason`: what was already found not to be readable.
     """
     unknown_reason = unknown_reason or _why_cannot_continue(record)
-    if not unknown_reason:
-        record = _with_current_step_names(record)
     if record.format < 2:
         record = replace(record, nodes=tuple(map(upgrade_node_record, record.nodes)))
     if not unknown_reason:
@@ -126,29 +124,18 @@ def _why_cannot_continue(record: OperationRecord) -> str:
         return f"its record has format {record.format}, and this version knows {RECORD_FORMAT}"
     if isinstance(record.order, UnknownOrder):
         return f"it does not know the operation {record.order.word}"
-    # `known_step` has only the steps of format 1. Later ones declare what they do.
+    # `is_known_step` has only the steps of format 1. Later ones declare what they do.
     if record.format >= 2 and _parse_version(record.program) <= _parse_version(__version__):
         return ""
     for node in record.nodes:
         for step in node.steps:
-            if not known_step(step.id):
+            if not is_known_step(step.id):
                 return f"it does not know the step {step.id} of {node.node}"
     return ""
 
 
 def _parse_version(program: str) -> list[int]:
     return [int(number) for number in re.findall(r"\d{1,9}", program)]
-
-
-def _with_current_step_names(record: OperationRecord) -> OperationRecord:
-    """Return the record with the current names of its steps."""
-    if all(known_step(step.id) in (step.id, "") for node in record.nodes for step in node.steps):
-        return record
-    nodes = tuple(
-        replace(node, steps=tuple(replace(step, id=known_step(step.id) or step.id) for step in node.steps))
-        for node in record.nodes
-    )
-    return replace(record, nodes=nodes)
 
 
 def _read_outline(number: int, begin: float, blob: bytes) -> tuple[OperationRecord, str]:

@@ -9,7 +9,7 @@ Imports no other part of plasmatui: the user of each folder gives the entries th
 | `nix/` | `nix/failure_rules.py` |
 | `guesses.yaml` | `line_suspicion.py` |
 | `formats.yaml` | `log_formats` |
-| `topics.yaml`, `moved_sections.yaml` | `base/manual_pages.py` |
+| `topics.yaml` | `base/manual_pages.py` |
 
 `pattern_index.py` and `required_substrings.py` choose the few patterns that are tried on a line.
 """

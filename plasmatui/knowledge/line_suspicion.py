@@ -130,11 +130,6 @@ def _load_guess_table() -> _GuessTable:
     return _GuessTable(listed, PatternTable((pattern(kind.match), kind) for kind in listed), others)
 
 
-def all_cause_kinds() -> list[CauseKind]:
-    """Return all kinds of causes."""
-    return list(_load_guess_table().kinds)
-
-
 @cache
 def _weight_patterns() -> PatternTable[int | str]:
     """Return the table of patterns that rate a line: boilerplate, harmless words and alarming words.

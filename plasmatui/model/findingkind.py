@@ -42,13 +42,3 @@ class FindingKind(msgspec.Struct, frozen=True):
     def explanation(self) -> Recipe:
         """The finding's own section on the troubleshooting page of the manual."""
         return Recipe("troubleshooting", self.id)
-
-
-class Sign(msgspec.Struct, frozen=True):
-    """How a finding is recognised.
-
-    `seen` describes it in a sentence or two, `example` has lines of logs, consoles and programs.
-    """
-
-    seen: str
-    example: tuple[str, ...]

@@ -32,8 +32,3 @@ FAILURES: dict[str, FindingKind] = _finding_kinds_by_id(step_error=True)
 
 FAILS_AGAIN: frozenset[str] = frozenset(entry.id for entry in entries() if entry.fails_again)
 """The errors whose cause a person must remove before a retry."""
-
-SYSTEM_FINDINGS = tuple(
-    FINDINGS[id_] for id_ in ("wrong-boot", "boot-loop", *(e.id for e in entries("SSH") if not e.step_error))
-)
-"""Findings about installers, installed systems, the cluster and operations. Part of the released interface."""

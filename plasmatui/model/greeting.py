@@ -2,7 +2,7 @@
 
 These messages never change. All others on the socket (`wire`) may change, and `PROTOCOL` tells their versions apart.
 Frames are the same: four bytes of length and one msgpack value. `Who` or `End` is the first frame of a connection; the
-engine answers with one `Engine` and closes. The engine of 0.1.0 does not know them (see `plasmatui.client.handshake`).
+engine answers with one `Engine` and closes.
 """
 
 import msgspec

@@ -25,8 +25,6 @@ FINDING: Final = "identity-mismatch"
 REMEMBERED: Final = ("bmc", "ssh")
 """Sources whose readings outlast the engine."""
 
-BY_BMC: Final = ("bmc", "console")
-"""Sources that the inventory's `bmc` leads to. The others are reached by address or recognised by MAC."""
 
 _LABEL_BY_HOST_SOURCE: Final = {"ssh": "system", "installer": "installer", "dhcp": "DHCP request"}
 
@@ -276,13 +274,8 @@ def waivers(name: str, rack: Rack) -> tuple[str, ...]:
     )
 
 
-def describe(name: str, rack: Rack) -> str:
-    """Describe for a plan which machine a node is, and how certain that is."""
-    return "; ".join(filter(None, machine_and_proof(name, rack)))
-
-
 def machine_and_proof(name: str, rack: Rack) -> tuple[str, str]:
-    """Return the two parts of `describe`: the machine's model and serial number, and how sure that is."""
+    """Return, for a plan, the machine's model and serial number, and how sure that is."""
     evidence = rack.nodes[name]
     read = [each for source in ("bmc", *_LABEL_BY_HOST_SOURCE) if (each := evidence.reading(source)) is not None]
     serial = next((each.serial for each in read if "serial" in marks_of(each)), "")

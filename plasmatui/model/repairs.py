@@ -1,7 +1,7 @@
 """The repairs for each cause. `recover` runs them, and the next step shows the command or the manual work."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
@@ -93,7 +93,6 @@ class Treatment:
             show. Only then is the command the next step. Otherwise it follows the work by hand.
         repairs: what `recover` tries, each once and in this order.
         findings: those that have the recipe instead, and name the parts.
-        doubts: ignored, and kept for programs of version 0.10.0. See `hazards.py`.
         is_seen_at_once: no later reading of the node changes the cause, so its step does not wait for one.
         is_beside_repairs: `recover` does nothing about it, and goes on to the node's next cause.
         same_fact_as: the findings whose headline already states `fact`.
@@ -107,7 +106,6 @@ class Treatment:
     is_clear: bool = False
     repairs: tuple[Repair, ...] = ()
     findings: tuple[str, ...] = ()
-    doubts: Mapping[str, str] = field(default_factory=dict)
     needs_bmc: bool = False
     is_seen_at_once: bool = False
     is_beside_repairs: bool = False

@@ -141,8 +141,8 @@ class Step(msgspec.Struct, frozen=True):
         if self.effect is not Effect.LOOKS:
             force_setattr(self, "disruptive", self.guarded and self.effect.disturbs)
             force_setattr(self, "destroys", self.effect is Effect.DESTROYS)
-        elif self.disruptive or self.destroys:  # as programs for 0.3.0 declare it
-            force_setattr(self, "effect", Effect.DESTROYS if self.destroys else Effect.INTERRUPTS)
+        elif self.disruptive or self.destroys:
+            raise ValueError(f"the step {self.id} must declare its `effect`, from which the rest follows")
 
     @property
     def on_failure(self) -> bool:

@@ -43,10 +43,6 @@ class InstallPhase(StrEnum):
     REBOOT = "reboot"
 
 
-DESTRUCTIVE_PHASES: Final = frozenset({InstallPhase.DISKO})
-"""Phases that destroy data. They are never repeated without confirmation."""
-
-
 class SupportedOptions(msgspec.Struct, frozen=True):
     """Options that an installed nixos-anywhere supports. It has no `--version`.
 

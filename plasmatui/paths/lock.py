@@ -85,8 +85,8 @@ def holder(paths: EnginePaths) -> Holder | None:
 def stray(paths: EnginePaths) -> Holder | None:
     """Find this user's engine for an inventory by scanning the running processes.
 
-    An engine of an old release has a lock only in its runtime directory, which may differ from this one or be deleted.
-    If it was deleted, `socket` is "".
+    An engine whose state directory is read-only, or differs from ours, can be known only by the lock in its runtime
+    directory. That may differ from ours too, or be deleted. If it was deleted, `socket` is "".
     """
     for name in os.listdir("/proc"):
         if not name.isdecimal() or int(name) == os.getpid():

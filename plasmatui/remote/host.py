@@ -36,7 +36,7 @@ from plasmatui.remote.ssh_wrapper import write_wrapper
 from plasmatui.remote.sudo import sudo_prefix, sudo_refusal
 from plasmatui.remote.target import SshTarget
 from plasmatui.remote.tracing import traced_program
-from plasmatui.remote.waiting import AttemptCallback, wait_until_down, wait_until_up
+from plasmatui.remote.waiting import AttemptCallback, wait_until_up
 from plasmatui.text import clean_line, decode, last_lines
 from plasmatui.trace import request_records
 from plasmatui.trace.recording import withheld_from_trace
@@ -345,13 +345,6 @@ class Host:
         Return the boot id. See `waiting.wait_until_up`.
         """
         return await wait_until_up(self, timeout, other_than, on_try)
-
-    async def wait_until_down(self, timeout: float, *, on_try: AttemptCallback | None = None) -> str:
-        """Wait up to `timeout` seconds until the host stops answering or has rebooted.
-
-        Return the evidence as one line. See `waiting.wait_until_down`.
-        """
-        return await wait_until_down(self, timeout, on_try)
 
     async def abort_connection(self) -> None:
         """Close the connection at once, with everything that runs over it. The next program opens a new one."""

@@ -1,4 +1,4 @@
-"""Polls a node over SSH until it comes up or goes down, and reports each failed attempt to a callback."""
+"""Polls a node over SSH until it comes up, and reports each failed attempt to a callback."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from plasmatui.model.command import CommandError, CommandFailedError
+from plasmatui.model.command import CommandError
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.target import NoAddressError
 
@@ -16,12 +16,6 @@ _FIRST_RETRY_DELAY, _MAX_RETRY_DELAY = 0.5, 5.0
 _DENIED_RETRY_DELAY: Final = 15.0
 """Seconds to wait after a refused login. It is long, because sshd penalises repeated failures (PerSourcePenalties)."""
 _ATTEMPT_TIMEOUT: Final = 10.0
-_FAILURES_MEANING_DOWN: Final = (
-    ConnectFailure.REFUSED,
-    ConnectFailure.UNREACHABLE,
-    ConnectFailure.SILENT,
-    ConnectFailure.HOST_KEY,
-)
 
 
 @dataclass(frozen=True)
@@ -91,40 +85,6 @@ async def wait_until_up(host: PollableHost, timeout: float, other_than: str, on_
         if failure.id == "ssh-timeout":
             await host.abort_connection()  # a new connection shows whether it still answers
         await tries.record_and_pause(failure, f"{host.node} accepted no SSH login", same_boot=same_boot)
-
-
-async def wait_until_down(host: PollableHost, timeout: float, on_try: AttemptCallback | None) -> str:
-    """Poll the host over SSH until it is unreachable, has rebooted, or presents another host key.
-
-    Returns:
-        the evidence, as one line.
-
-    Raises:
-        CommandError: id "ssh-timeout": it still answers when the time is up.
-    """
-    tries = _AttemptTracker(timeout, on_try)
-    before = ""
-    while True:
-        try:
-            async with asyncio.timeout(tries.seconds_remaining):
-                found = await host.read_boot_id(timeout=min(_ATTEMPT_TIMEOUT, tries.seconds_remaining))
-            if before and found != before:
-                return f"{host.node} was booted again meanwhile"
-            before = found
-            failure = CommandError("ssh-timeout", f"{host.node} still answers")
-        except ConnectError as error:
-            if error.why in _FAILURES_MEANING_DOWN:
-                return error.message
-            failure = error
-        except NoAddressError:
-            raise
-        except CommandError as error:
-            failure = error
-            if not isinstance(error, CommandFailedError):  # lost or no answer: a new connection shows if it is down
-                await host.abort_connection()
-        except TimeoutError:
-            failure = tries.last_error or CommandError("ssh-timeout", f"{host.node} still answers")
-        await tries.record_and_pause(failure, f"{host.node} did not go down")
 
 
 class _AttemptTracker:

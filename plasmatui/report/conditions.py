@@ -270,8 +270,3 @@ def is_unchecked_over_ssh(state: NodeState) -> bool:
     Until then it is not shown as healthy, because healthy services say nothing about its disks.
     """
     return state.lifecycle is Lifecycle.ENROLLED and state.facts.system is None
-
-
-def runs_installer(state: NodeState) -> bool:
-    """Return `state.runs_installer`. Kept because released versions import this name."""
-    return state.runs_installer

@@ -56,22 +56,12 @@ class SwitchInventoryResult(Struct, frozen=True):
     inventory: Path
 
 
-def _default_cli_commands() -> CliCommands:
-    """Return the commands of the command line, for programs that open the screen and pass none.
-
-    Programs that open the screen themselves, as released, pass no commands.
-    """
-    import pkgutil
-
-    commands: CliCommands = pkgutil.resolve_name("plasmatui.cli.open_tui:real_commands")()
-    return commands
-
-
 class TuiOptions(Struct, frozen=True):
     """Options of the screen.
 
     Attributes:
         inventory: the file whose engine is shown, or the address of one on another host (`remote`).
+        real_commands: loads the commands of the command line. The first frame does not need them.
         read_only: the screen and the engine refuse all changes.
         theme: name of a theme; "" is the default.
         ascii: draw only ASCII characters.
@@ -81,10 +71,10 @@ class TuiOptions(Struct, frozen=True):
         keep: file that stores the state of the screen for the next start, None for no file.
         tour: machines of a simulated rack that the introduction boots. The last one will fail.
         guide: name what this host lacks to boot and install nodes, and offer to supply it.
-        real_commands: loads the commands of the command line. The first frame does not need them.
     """
 
     inventory: Path
+    real_commands: Callable[[], CliCommands]
     read_only: bool = False
     theme: str = ""
     ascii: bool = False
@@ -94,7 +84,6 @@ class TuiOptions(Struct, frozen=True):
     keep: Path | None = None
     tour: tuple[str, ...] = ()
     guide: bool = False
-    real_commands: Callable[[], CliCommands] = _default_cli_commands
 
     @property
     def remote(self) -> Remote | None:

@@ -17,6 +17,7 @@ from plasmatui.watch.lines.store import MAX_STORE_BYTES, LineStore
 from plasmatui.watch.sources.base import RawLogLine
 from tests.bench.racklogs import write_logs
 from tests.bench.report import Figure, Report, child_cpu, own_cpu
+from tests.support.line_store import line_counts
 from tests.support.terminal import resident_mb
 
 LINES = 1_000_000
@@ -130,4 +131,4 @@ if __name__ == "__main__":
     before = resident_mb(os.getpid())
     made = filled(Path(sys.argv[1]), int(sys.argv[2]))
     grown = resident_mb(os.getpid()) - before
-    print(grown, sum(count.lines for count in made.counts_by_source().values()))  # noqa: T201 - for the parent process
+    print(grown, sum(line_counts(made).values()))  # noqa: T201 - for the parent process

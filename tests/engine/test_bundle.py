@@ -16,6 +16,7 @@ from plasmatui.model.words import OperationState
 from plasmatui.watch.bundle.bundle import read_bundle
 from tests.engine.bootserver import IPS, Server, following
 from tests.engine.conftest import Start, until
+from tests.support.line_store import line_counts
 
 
 async def test_of_a_long_log_the_newest_lines_are_kept(
@@ -30,7 +31,7 @@ async def test_of_a_long_log_the_newest_lines_are_kept(
         server.fetch(IPS["n1"], f"/file{number}")
     running.backend.on_console("n1", b"0123456789")
     lines = running.engine._boot_watch.lines
-    await until(lambda: sum(count.lines for count in lines.counts_by_source().values()) == 9)
+    await until(lambda: sum(line_counts(lines).values()) == 9)
     directory = tmp_path / "bundle"
     async with await running.client() as client:
         reply = await client.ask(wire.MakeBundle(("n1",), str(directory)))

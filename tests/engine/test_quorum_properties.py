@@ -200,7 +200,14 @@ class Rack(RuleBasedStateMachine):
 
     def _steps(self, order: RollbackOrder, node: str, site: object) -> tuple[Step, ...]:
         return tuple(
-            Step(name, name, f"{name} {node}", 1e6, disruptive=name in ("take", "retake")) for name in self._names()
+            Step(
+                name,
+                name,
+                f"{name} {node}",
+                1e6,
+                effect=Effect.INTERRUPTS if name in ("take", "retake") else Effect.LOOKS,
+            )
+            for name in self._names()
         )
 
     async def _act(self, work: NodeWork, order: RollbackOrder) -> None:

@@ -21,9 +21,9 @@ from plasmatui.inventory.secrets import Secret
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import BootDeviceOrder
-from plasmatui.watch.bundle.replay import replay
 from tests.engine.bootserver import IPS, KERNEL, MACS, S, Server, boots, following, stage
 from tests.engine.conftest import Start, until
+from tests.support.replay import replay
 
 BMC = 'hunter22-of "the" BMC\\'
 """With what JSON and YAML escape."""

@@ -20,8 +20,8 @@ from plasmatui.model.node_entry import Node
 from plasmatui.model.words import OperationState, Stage, StepResult
 from plasmatui.nix.job import Job
 from plasmatui.paths import EnginePaths, engine_paths
-from plasmatui.replay import replay_all
 from tests.engine.conftest import Running, Start
+from tests.support.replay import replay_all
 
 STATE = Path(__file__).parents[1] / "data" / "released" / "state-0.1.0.tgz"
 NODES = tuple(f"node0{number}" for number in range(1, 6))

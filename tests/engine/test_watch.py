@@ -29,12 +29,12 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import BootTimeline, Evidence, LogFilter, Signal, SignalKind, StageSpan
 from plasmatui.model.operation import BootDeviceOrder, PowerOrder
 from plasmatui.model.words import PowerAction
-from plasmatui.watch.bundle.replay import replay
 from plasmatui.watch.lines.filter import LineFilter
 from plasmatui.watch.lines.store import LineStore
 from plasmatui.watch.sources.base import LineBatch, RawLogLine, SourcePosition
 from tests.engine.bootserver import IPS, KERNEL, MACS, RESET, STRANGER, S, Server, boots, done, following, stage
 from tests.engine.conftest import Start, until
+from tests.support.replay import replay
 
 
 async def test_two_nodes_boot_through_the_same_logs(start: Start, inventory: Inventory, server: Server) -> None:

@@ -29,10 +29,10 @@ from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.rack import Rack, RackOptions
 from plasmatui.sim.servers.boot_files import make_initrd, make_kernel
 from plasmatui.sim.servers.services import ServiceOptions
-from plasmatui.watch.bundle.replay import replay
 from plasmatui.watch.parsers import make_parser
 from tests.support.boots import Recording, boot, ended, record, write_bundle
 from tests.support.operator import Operator, told
+from tests.support.replay import replay
 from tests.support.site import site as whole_site
 from tests.support.site import wait_for
 

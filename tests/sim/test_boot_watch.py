@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from plasmatui.model.boot import BootTimeline
-from plasmatui.watch.bundle.replay import replay
 from tests.support.operator import Operator
 from tests.support.quicksite import quick_site
+from tests.support.replay import replay
 from tests.support.site import Site, wait_for
 
 NODES = {"node01": "", "node02": "kernel-missing", "node03": "no-dhcp-answer", "node04": ""}

@@ -12,11 +12,11 @@ import pytest_asyncio
 
 from plasmatui.cluster import balancer, vms
 from plasmatui.cluster.clients import ClusterClients
-from plasmatui.cluster.first_boot_join import JoinState, confirm_with_member_list, join_progress_from_lines
+from plasmatui.cluster.first_boot_join import JoinState, join_progress_from_lines
 from plasmatui.cluster.health import ServiceHealthChecker, node_health
 from plasmatui.cluster.members import read_all_raft_groups, read_raft_group, remove_member
 from plasmatui.cluster.quorum import check_quorum
-from plasmatui.cluster.service_order import confirm_service_started, confirm_service_stopped
+from plasmatui.cluster.service_order import check_node_has_joined, confirm_service_started, confirm_service_stopped
 from plasmatui.inventory import catalogue
 from plasmatui.inventory.inventory import Inventory, Profile, Service
 from plasmatui.model.node_entry import Node
@@ -182,10 +182,10 @@ async def test_a_first_boot_until_it_votes(rack: Site, clients: ClusterClients) 
     async def votes() -> bool:
         entries = rack.systems["node03"].journal.entries
         lines = [entry.message for entry in entries if entry.unit == "chainfire-cluster-join.service"]
-        found = confirm_with_member_list(
-            join_progress_from_lines("chainfire", lines), await read_raft_group(clients, "chainfire"), "node03"
-        )
-        assert found.state is not JoinState.REFUSED, found
-        return found.state is JoinState.VOTER
+        progress = join_progress_from_lines("chainfire", lines)
+        assert progress.state is not JoinState.REFUSED, progress
+        group = await read_raft_group(clients, "chainfire")
+        member = group.member_on_node("node03")
+        return check_node_has_joined(group, "node03").is_confirmed and member is not None and member.is_voter
 
     await until_shown(votes)

@@ -31,9 +31,10 @@ def test_exit_codes_types_and_values_are_the_released_ones(given) -> None:
     assert not changed
 
 
-def test_uefi_of_bootdev_is_false_as_in_0_1_0_when_the_bmc_cannot_tell() -> None:
-    answer = _boot_json(BootDeviceOrder(BootDevice(Device.PXE, uefi=None)))(NodeRecord("n1", OperationState.DONE), None)
-    assert answer["uefi"] is False
+@pytest.mark.parametrize("uefi", [True, False, None])
+def test_bootdev_gives_null_only_for_an_unknown_firmware_mode(uefi: bool | None) -> None:
+    answer = _boot_json(BootDeviceOrder(BootDevice(Device.PXE, uefi=uefi)))(NodeRecord("n1", OperationState.DONE), None)
+    assert answer["uefi"] is uefi
 
 
 def test_every_key_of_a_released_answer_is_still_there(given) -> None:

@@ -59,15 +59,15 @@ def metrics() -> Names:
 
 
 def steps() -> Names:
-    """Ids of the steps of operations, former ones among them."""
+    """Ids of the steps of operations."""
     table = importlib.import_module("plasmatui.journal.format1_steps").STEPS
-    return {name: [] for now, former in table.items() for name in (now, *former)}
+    return {name: [] for name in table}
 
 
 def actions() -> Names:
-    """Ids of the screen's actions, former ones among them: `keymap.yaml` names them."""
+    """Ids of the screen's actions: `keymap.yaml` names them."""
     module = importlib.import_module("plasmatui.ui.commands.actions")
-    return {name: [] for name in (*module.BY_ID, *getattr(module, "FORMER", ()))}
+    return {name: [] for name in module.BY_ID}
 
 
 def findings() -> Names:

@@ -98,7 +98,7 @@ LEFT_OUT = (
                 """boot checks cockpit commandline consoles documented_keys first_steps frames health keeping keys large
                 link logs monkey mouse narrowing nodes pipeline pxe small snapshots themes timeline toasts tour travel
                 typing view_errors console_work first_view mixed_rack people
-                lines moved_sections tails welcome""",
+                lines tails welcome""",
             ),
         ),
     ),

@@ -17,6 +17,7 @@ from textual.keys import _character_to_key
 from textual.pilot import Pilot
 
 from plasmatui.base.own_process_commands import python_module_argv
+from plasmatui.cli.open_tui import real_commands
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import Role
 from plasmatui.ui.app import PlasmatuiApp
@@ -160,7 +161,9 @@ def cockpit(monkeypatch: pytest.MonkeyPatch) -> Callable[..., AbstractAsyncConte
             monkeypatch.setattr(Compositor, "render_update", quick.unseen)
         world = world or FakeWorld()
         if isinstance(world, RackWorld):
-            app = PlasmatuiApp(TuiOptions(world.rack.inventory_path, connect=world.connect, **options), clock=time.time)
+            app = PlasmatuiApp(
+                TuiOptions(world.rack.inventory_path, real_commands, connect=world.connect, **options), clock=time.time
+            )
         else:
             app = make_app(world, **options)
         async with app.run_test(size=size, notifications=True) as pilot:

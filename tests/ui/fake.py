@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from plasmatui.cli.open_tui import real_commands
 from plasmatui.client import EngineClient, EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.bios import Bios
@@ -501,7 +502,9 @@ class FakeWorld:
 
 def make_app(world: FakeWorld, **options: Any) -> PlasmatuiApp:
     """The app on this world, with a frozen clock."""
-    return PlasmatuiApp(TuiOptions(Path("inventory.yaml"), connect=world.connect, **options), clock=lambda: NOW)
+    return PlasmatuiApp(
+        TuiOptions(Path("inventory.yaml"), real_commands, connect=world.connect, **options), clock=lambda: NOW
+    )
 
 
 @contextlib.asynccontextmanager

@@ -13,7 +13,6 @@ import plasmatui.ui.dialogs
 from plasmatui.paths import config_dir
 from plasmatui.ui.boot.view import BootView
 from plasmatui.ui.checks.view import ChecksView
-from plasmatui.ui.commands import actions
 from plasmatui.ui.commands.action import TITLE_BY_SCOPE
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID
 from plasmatui.ui.commands.keymap import (
@@ -141,19 +140,6 @@ def test_two_keys_can_be_exchanged() -> None:
     keymap, problems = load_keymap()
     assert problems == []
     assert keymap.find_action("nodes", second.keys[0]) is first
-
-
-def test_a_former_name_of_an_action_is_known_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(actions.FORMER, "nodes.broad", "nodes.wide")
-    write("nodes.broad: z\n")
-    keymap, problems = load_keymap()
-    assert problems == []
-    assert keymap.find_action("nodes", "z") is BY_ID["nodes.wide"]
-
-
-def test_former_names_are_free_and_lead_somewhere() -> None:
-    assert not actions.FORMER.keys() & BY_ID.keys()
-    assert set(actions.FORMER.values()) <= BY_ID.keys()
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ def _boot_json(order: BootDeviceOrder) -> NodeJsonBuilder:
         return {
             "device": str(shown.device) if known else None,
             "persistent": shown.persistent if known else None,
-            "uefi": bool(shown.uefi) if known else None,
+            "uefi": shown.uefi if known else None,
             "verified": state.boot_verified if state is not None else None,
         }
 

@@ -22,13 +22,6 @@ from plasmatui.report.problems import ListedProblem, ProblemSource
 MAX_SHOWN_STEPS: Final = 8
 
 
-def print_next_steps(
-    advisor: NextStepAdvisor, nodes: Iterable[str], findings: Collection[str] = (), operations: Collection[int] = ()
-) -> None:
-    """Print the next steps on standard error, so that a script which reads the result gets no new lines."""
-    _print_lines(next_step_lines(advisor, nodes, findings, operations))
-
-
 def next_step_lines(
     advisor: NextStepAdvisor, nodes: Iterable[str], findings: Collection[str] = (), operations: Collection[int] = ()
 ) -> list[str]:

@@ -13,10 +13,6 @@ MAX_NEIGHBOURS_ASKED: Final = 4
 """Most other nodes that are probed by SSH to find out whether they are unreachable too."""
 
 
-async def _skip_node_check(_: str) -> None:
-    """Do nothing. This is the default for programs written for version 0.10.0, which pass only the `read` callback."""
-
-
 class MonitoringForOperations:
     """Implements `Monitoring` with the engine's monitors.
 
@@ -29,8 +25,8 @@ class MonitoringForOperations:
         store: Store,
         signs: Callable[[], LifeSignMonitor],
         read: Callable[[str], Awaitable[None]],
-        read_why_off: Callable[[str], Awaitable[None]] = _skip_node_check,
-        read_services: Callable[[str], Awaitable[None]] = _skip_node_check,
+        read_why_off: Callable[[str], Awaitable[None]],
+        read_services: Callable[[str], Awaitable[None]],
     ) -> None:
         self._read_services = read_services
         self._read_why_off = read_why_off

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from plasmatui.inventory.fields import Problems, Section, boolean
-from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence, parse
+from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence
 
 Content = str | bool | None | list["Content"] | dict[str, "Content"]
 """A number is the text that it is written with, as for the inventory's readers."""
@@ -23,10 +23,6 @@ def content_of(node: Node | None) -> Content:
     if isinstance(node, Mapping):
         return {name: content_of(value) for name, value in values_of(node).items()}
     return None if node is None else _scalar_content(node)
-
-
-def content_of_text(text: str) -> Content:
-    return content_of(parse(text).root)
 
 
 def _scalar_content(node: Scalar) -> Content:

@@ -66,18 +66,6 @@ class Entry:
         """
         return layout.block_end(self.text, max(self.key.end, self.value.end), len(self.indent))
 
-    def mapping(self) -> Mapping | None:
-        """Return the mapping of fields, or None if there are none yet.
-
-        Raises:
-            EditError: the fields are shared with another entry.
-        """
-        if isinstance(self.value, Mapping):
-            if self.value.start < self.key.end:
-                raise EditError(f"{self.key.text} is an alias of another entry; edit it by hand")
-            return self.value
-        return None
-
     def source(self, node: Node) -> str:
         return self.text[node.start : node.end]
 

@@ -21,7 +21,6 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 
 EVAL_TIMEOUT = BUILD_TIMEOUT  # the evaluation of a system may have to download inputs, or to build
-VERSION_TIMEOUT = 30.0
 
 
 @dataclass(frozen=True)

@@ -372,7 +372,3 @@ def site_command_actions(scope: str, commands: Mapping[str, str]) -> dict[str, A
         )
         for name, text in commands.items()
     }  # fmt: skip
-
-
-FORMER: dict[str, str] = {}
-"""Released action ids that were renamed, with their current names. A user's `keymap.yaml` may still contain them."""

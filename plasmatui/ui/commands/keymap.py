@@ -11,7 +11,7 @@ from textual.keys import Keys
 from plasmatui.paths import config_dir
 from plasmatui.text import shown
 from plasmatui.ui.commands.action import Action
-from plasmatui.ui.commands.actions import ACTIONS, BY_ID, FORMER
+from plasmatui.ui.commands.actions import ACTIONS, BY_ID
 
 READ_ONLY_CAPITAL_KEYS = frozenset("GNT")
 """Upper-case keys allowed for actions that change nothing: last row, previous hit, elapsed time."""
@@ -118,23 +118,22 @@ def _apply_user_keymap(user_keymap: object) -> tuple[dict[str, tuple[str, ...]],
         return defaults, ["expected action ids with their keys, such as `nodes.power: P`"]
     problems: list[str] = []
     user_keys: dict[str, tuple[str, ...]] = {}
-    for name, value in user_keymap.items():
-        id_ = FORMER.get(name, name)
+    for id_, value in user_keymap.items():
         keys, unknown_key = _parse_keys(value) if isinstance(value, str) else ((), "")
         if id_ not in BY_ID:
-            problems.append(f"{shown(name)} is ignored: there is no such action")
+            problems.append(f"{shown(id_)} is ignored: there is no such action")
         elif not BY_ID[id_].call:
-            problems.append(f"{shown(name)} is ignored: it is fixed")
+            problems.append(f"{shown(id_)} is ignored: it is fixed")
         elif not isinstance(value, str):
-            problems.append(f"{shown(name)} is ignored: expected a key or several separated by spaces")
+            problems.append(f"{shown(id_)} is ignored: expected a key or several separated by spaces")
         elif unknown_key:
             problems.append(
-                f"{shown(name)} is ignored: there is no key {shown(unknown_key)}; write p, P, f5, ctrl+x, esc, pgdn ..."
+                f"{shown(id_)} is ignored: there is no key {shown(unknown_key)}; write p, P, f5, ctrl+x, esc, pgdn ..."
             )
-        elif name == id_ or id_ not in user_keymap:
+        else:
             for key in filter(_KEY_SENT_INSTEAD_OF.get, keys):
                 problems.append(
-                    f"{shown(name)} cannot be reached with {key}, which terminals send as {_KEY_SENT_INSTEAD_OF[key]}"
+                    f"{shown(id_)} cannot be reached with {key}, which terminals send as {_KEY_SENT_INSTEAD_OF[key]}"
                 )
             user_keys[id_] = keys
     while faults := [

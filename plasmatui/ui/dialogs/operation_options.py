@@ -305,8 +305,8 @@ class ActDialog(OrderDialog):
     def on_input_changed(self, event: Input.Changed) -> None:
         """Treat a letter that has landed in the field for the phrase as the key of a kind or option.
 
-        People and scripts press the letter of a kind after the key, as earlier versions required. If the proposed plan
-        was quicker, that letter has landed in the field for the phrase. So does the key of an option.
+        Fast typists press the letter of a kind directly after the key. If the proposed plan was quicker, that
+        letter has landed in the field for the phrase. So does the key of an option.
         """
         if (
             event.value.isupper()

@@ -92,7 +92,6 @@ class DocsScreen(PacedScreen[None]):
     def _show_location(self, location: ManualLocation) -> None:
         self._location = location
         try:
-            self._location = location = _resolve_moved_section(location)
             title, lines = (
                 _search_title_and_lines(location.query)
                 if location.query
@@ -185,14 +184,6 @@ class DocsScreen(PacedScreen[None]):
         self._show_location(location)
         self.pane.select_line(link)
         self.call_after_refresh(self.pane.scroll_to, y=top, animate=False, force=True)
-
-
-def _resolve_moved_section(location: ManualLocation) -> ManualLocation:
-    """Return the location on the page that has its section now, because links are relative to that page."""
-    page = find_page(location.page)
-    if page is not None and location.heading and (section := page.find_section(location.heading)):
-        return replace(location, page=section.page.name, heading=section.heading)
-    return location
 
 
 def _page_title_and_lines(location: ManualLocation, width: int) -> tuple[str, list[TextLine]]:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 import msgspec
 
 from plasmatui.model.checks import CHECKS, Check, CheckAnswer
@@ -50,11 +48,6 @@ class ChecklistState(msgspec.Struct):
         """End the run."""
         self.waiting.clear()
         self.end, self.problem = now, problem
-
-    def worst_answer(self, ids: Iterable[str]) -> TimedCheckAnswer | None:
-        """Return the worst of these answers, None if there is none."""
-        found = [self.seen[each] for each in ids if each in self.seen]
-        return min(found, key=lambda each: STATES_WORST_FIRST.index(each.answer.state), default=None)
 
 
 def check_sort_rank(checklist: ChecklistState, check: Check) -> int:

@@ -46,9 +46,6 @@ _HEAD_BYTES, _HEAD_LINES = 1 << 13, 50
 _PRE_KERNEL_KINDS: Final = frozenset(
     {SignalKind.FIRMWARE, SignalKind.PXE_START, SignalKind.IPXE_START, SignalKind.DISK_LOADER}
 )
-_DHCP_CLIENT_KINDS: Final = frozenset(
-    {SignalKind.DHCP_DISCOVER, SignalKind.DHCP_REQUEST, SignalKind.DHCP_IGNORED, SignalKind.DHCP_NAK}
-)
 _TERMINAL_SESSION_KINDS: Final = frozenset({SignalKind.LOGIN, SignalKind.UNIT_FAILED, SignalKind.OUT_OF_MEMORY})
 _TFTP_KINDS: Final = frozenset({SignalKind.TFTP_REQUEST, SignalKind.TFTP_DONE, SignalKind.TFTP_ERROR})
 _FILE_TRANSFER_KINDS: Final = _TFTP_KINDS | {SignalKind.HTTP_REQUEST, SignalKind.HTTP_ERROR}

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain
-from pathlib import Path
 from statistics import median
 from typing import Final
 
@@ -14,9 +13,8 @@ import msgspec
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind
 from plasmatui.watch.boot_file_names import url_path_of
 from plasmatui.watch.boot_server_states import BootServerStates
-from plasmatui.watch.bundle.bundle import Bundle, read_bundle
 from plasmatui.watch.bundle.ownership import SignalOwners
-from plasmatui.watch.bundle.recordings import MIN_UNIX_TIMESTAMP, ParsedRecording, WarningCallback, load_recordings
+from plasmatui.watch.bundle.recordings import MIN_UNIX_TIMESTAMP, ParsedRecording
 from plasmatui.watch.bundle.signal_merging import merge_signals
 from plasmatui.watch.console.rulebook import Rulebook
 from plasmatui.watch.identity import NodeIdentity
@@ -27,35 +25,6 @@ from plasmatui.watch.timeline import BootTimelineBuilder
 _MIN_PARALLEL_SIGNALS: Final = 20_000
 """From this many signals on, two processes build the timelines."""
 _BOOTS_DECODER: Final = msgspec.msgpack.Decoder(tuple[BootTimeline, ...])
-
-
-def _ignore_warning(_: str) -> None:
-    """Ignore warnings."""
-
-
-def replay(directory: Path) -> dict[str, BootTimeline]:
-    """Return the last boot of each node that the bundle has signals of.
-
-    Raises:
-        BundleError: the bundle cannot be read.
-    """
-    return {name: boots[-1] for name, boots in replay_all(directory).items()}
-
-
-def replay_all(directory: Path, warn: WarningCallback = _ignore_warning) -> dict[str, tuple[BootTimeline, ...]]:
-    """Return all boots of each node, the latest last, in the order of the bundle's nodes.
-
-    `warn` gets a text for each problem in a file that does not prevent reading the rest.
-
-    Raises:
-        BundleError: the bundle cannot be read.
-    """
-    return replay_bundle(read_bundle(directory), warn)
-
-
-def replay_bundle(bundle: Bundle, warn: WarningCallback = _ignore_warning) -> dict[str, tuple[BootTimeline, ...]]:
-    """Return all boots of each node, like `replay_all`, for a bundle whose manifest was already read."""
-    return replay_recordings(bundle.nodes, load_recordings(bundle.files, warn))
 
 
 def replay_recordings(

@@ -59,16 +59,6 @@ class StoredLine(msgspec.Struct, frozen=True):
         return clean_line(decode(self.raw))
 
 
-class SourceLineCounts(msgspec.Struct, frozen=True):
-    """Numbers of stored and dropped lines of a source."""
-
-    lines: int
-    bytes: int
-    dropped_lines: int
-    dropped_bytes: int
-    first_seq: int | None
-
-
 class MatchCounts(msgspec.Struct, frozen=True):
     """Number of lines that pass a filter, in total and in equal parts of the stored range.
 
@@ -87,7 +77,6 @@ class _SourceBuffer:
     memory_bytes: int = 0
     line_count: int = 0
     dropped_lines: int = 0
-    dropped_bytes: int = 0
 
 
 class LineStore:
@@ -151,24 +140,6 @@ class LineStore:
             if 0 <= index < len(block):
                 block.node_ids[index] = self._node_id(node)
                 return
-
-    def get_line(self, seq: int) -> StoredLine | None:
-        """Return one line, or None if it is not stored."""
-        found = self._locate_line(seq)
-        return None if found is None else self._make_stored_line(*found)
-
-    def counts_by_source(self) -> dict[str, SourceLineCounts]:
-        """Return the numbers of stored and dropped lines by source."""
-        return {
-            name: SourceLineCounts(
-                buffer.line_count,
-                buffer.memory_bytes,
-                buffer.dropped_lines,
-                buffer.dropped_bytes,
-                buffer.blocks[0].first_seq if buffer.blocks else None,
-            )
-            for name, buffer in self._buffer_by_source.items()
-        }
 
     def dropped_line_count(self, source: str) -> int:
         """Return the number of a source's lines that were dropped."""
@@ -289,7 +260,6 @@ class LineStore:
             block = buffer.blocks.popleft()
             buffer.line_count -= len(block)
             buffer.dropped_lines += len(block)
-            buffer.dropped_bytes += len(block.text)
             self._add_memory_bytes(buffer, -block.memory_bytes)
 
     def _node_id(self, node: str) -> int:

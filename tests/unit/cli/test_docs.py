@@ -13,7 +13,6 @@ import pytest
 from plasmatui.cli.main import cli, run
 from plasmatui.model.catalogue import entries
 from plasmatui.model.findings import FAILURES, FINDINGS
-from plasmatui.model.signs import SIGNS
 from plasmatui.nix.failure_rules import all_rules
 from plasmatui.watch.rules import remedies
 
@@ -56,10 +55,8 @@ def test_operators_manual_explains_every_finding() -> None:
     text = (ROOT / "docs/reference/troubleshooting.md").read_text()
     assert [name for name in (*FINDINGS, *FAILURES) if text.count(f"\n### {name}\n") != 1] == []
     placed = [entry.id for entry in entries()]
-    assert sorted(placed) == sorted(SIGNS) == sorted((*FINDINGS, *FAILURES))
-    assert [
-        id_ for id_, sign in SIGNS.items() if len(sign.seen) < 20 or not all(sign.example) or not sign.example
-    ] == []
+    assert sorted(placed) == sorted((*FINDINGS, *FAILURES))
+    assert [entry.id for entry in entries() if len(entry.seen) < 20 or not all(entry.lines) or not entry.lines] == []
     examples = [line for rule in all_rules() for line in rule.example.splitlines()]
     assert [line for line in examples if line.rstrip() not in text] == []
 

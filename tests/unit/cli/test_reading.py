@@ -178,3 +178,10 @@ def test_help_of_an_operation_begins_with_the_common_options_and_has_all(typed):
     declared = program.get_command(click.Context(program), "update").params
     assert options[:2] == ["--plan", "--yes"]
     assert len(options) == 1 + sum(isinstance(each, click.Option) and not each.hidden for each in declared)
+
+
+def test_unknown_heading_offers_a_search_that_finds_it_on_another_page(capsys):
+    assert run(["help", "repair", "restart-automatically"]) == 2
+    assert "`plasmatui help --search restart automatically`" in capsys.readouterr().err
+    assert run(["help", "--search", "restart", "automatically"]) == 0
+    assert capsys.readouterr().out.startswith("plasmatui help restarts")

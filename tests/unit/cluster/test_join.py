@@ -13,7 +13,6 @@ from plasmatui.cluster.first_boot_join import (
     JoinProgress,
     JoinState,
     apply_join_line,
-    confirm_with_member_list,
     join_progress_from_lines,
     parse_join_line,
 )
@@ -141,22 +140,3 @@ def test_any_line_is_one_or_none(text: str) -> None:
 
 def group(*members: RaftGroupMember, leader: str = "node01") -> RaftGroup:
     return RaftGroup("chainfire", members, leader=leader, answering_nodes=("node01",))
-
-
-def test_only_members_make_a_voter() -> None:
-    here = RaftGroupMember("node02", "node02", status="healthy")
-    told = join_progress_from_lines("chainfire", BOOTSTRAP)
-    assert confirm_with_member_list(told, group(here), "node02").state is JoinState.VOTER
-    learner = RaftGroupMember("node02", "node02", status="healthy", is_voter=False)
-    assert confirm_with_member_list(told, group(learner), "node02").state is JoinState.JOINED
-    absent = confirm_with_member_list(told, group(), "node02")
-    assert (absent.state, absent.message) == (JoinState.JOINING, "chainfire: node02 is not among its 0 members")
-    lagging = RaftGroupMember("node02", "node02", status="lagging")
-    assert confirm_with_member_list(told, group(lagging), "node02").state is JoinState.JOINING
-    assert (
-        confirm_with_member_list(told, RaftGroup("chainfire"), "node02").state is JoinState.JOINED
-    )  # nobody says otherwise
-    refused = join_progress_from_lines("chainfire", [line("Configuration file not found", "ERROR")])
-    assert confirm_with_member_list(refused, group(), "node02") == refused
-    healed = confirm_with_member_list(refused, group(here), "node02")
-    assert (healed.state, healed.finding_id) == (JoinState.VOTER, "")

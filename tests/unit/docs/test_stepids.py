@@ -10,8 +10,7 @@ from pathlib import Path
 import pytest
 
 import plasmatui
-from plasmatui.journal import format1_steps as stepids
-from plasmatui.journal.format1_steps import STEPS, known_step
+from plasmatui.journal.format1_steps import STEPS, is_known_step
 
 SOURCES = [
     path for name in ("operations", "workloads") for path in (Path(plasmatui.__file__).parent / name).rglob("*.py")
@@ -47,25 +46,10 @@ def test_every_released_step_still_has_its_id() -> None:
     known = [id_ for id_ in STEPS if "*" not in id_ and not id_.startswith("hook-")]
     gone = [id_ for id_ in known if not any(re.fullmatch(each, id_) for each in patterns)]
     assert set(gone) <= {"activate", "choose"}, (  # no order has needed these since 0.2.0
-        f"{gone}: write the old name of a renamed step beside the new one in plasmatui/journal/format1_steps.py; "
-        "else an engine that is updated during an operation does it again"
+        f"{gone}: keep the id of a released step, or an engine that is updated during an operation does it again"
     )
 
 
-@pytest.mark.parametrize(
-    ("id_", "now"),
-    [("disko", "disko"), ("stop-flaredb", "stop-flaredb"), ("format", ""), ("", "")],
-)
-def test_a_step_is_known_or_not(id_: str, now: str) -> None:
-    assert known_step(id_) == now
-
-
-def test_no_name_is_used_twice() -> None:
-    names = [name for now, former in STEPS.items() for name in (now, *former)]
-    assert len(names) == len(set(names))
-
-
-def test_a_renamed_step_is_known_by_its_old_name(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(stepids._CURRENT_NAME_BY_STEP, "disko", "format")
-    monkeypatch.setitem(stepids._CURRENT_NAME_BY_STEP, "stop-*", "halt-*")
-    assert (known_step("disko"), known_step("stop-flaredb")) == ("format", "halt-flaredb")
+@pytest.mark.parametrize(("id_", "is_known"), [("disko", True), ("stop-flaredb", True), ("format", False), ("", False)])
+def test_a_step_is_known_or_not(id_: str, is_known: bool) -> None:
+    assert is_known_step(id_) is is_known

@@ -338,7 +338,7 @@ def test_each_protocol_is_remembered_once_and_only_for_its_address():
 )
 def test_uuid_that_two_bmcs_report_confirms_no_machine(hostname, proof):
     known = rack(node("n1", bmc=ids(A, "Unknown"), ssh=ids(A, hostname=hostname)), node("n2", bmc=A))
-    assert identity.describe("n1", known).startswith(proof)
+    assert "; ".join(filter(None, identity.machine_and_proof("n1", known))).startswith(proof)
 
 
 # Keys are stored when a person accepts a contradiction, so they must not change.
@@ -399,7 +399,9 @@ def test_filler_values_identify_nothing(value, serial):
 
 def test_plan_names_the_machine_and_what_confirms_it():
     known = rack(node("n1", bmc=ids(A, "S1", model="R650"), installer=A))
-    assert all(fact in identity.describe("n1", known) for fact in ("R650", "S1", "installer"))
+    assert all(
+        fact in "; ".join(filter(None, identity.machine_and_proof("n1", known))) for fact in ("R650", "S1", "installer")
+    )
 
 
 SEEN_BY_BMC, SEEN_BY_SSH = Identity("bmc", 0.0, A, protocol="ipmi"), Identity("ssh", 0.0, A)

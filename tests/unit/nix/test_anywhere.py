@@ -10,7 +10,6 @@ import pytest
 
 from plasmatui.model.command import CommandError
 from plasmatui.nix.nixos_anywhere import (
-    DESTRUCTIVE_PHASES,
     PROBE_CACHES_ARGV,
     InstallPhase,
     InstallSettings,
@@ -65,8 +64,6 @@ def test_mounting_never_uses_the_script_that_wipes() -> None:
     assert INSTALLATION.disko not in argv
     with pytest.raises(ValueError, match="expected a store path"):
         phase_argv(msgspec.structs.replace(INSTALLATION, mount=""), InstallPhase.MOUNT)
-    assert InstallPhase.MOUNT not in DESTRUCTIVE_PHASES
-    assert InstallPhase.DISKO in DESTRUCTIVE_PHASES
 
 
 def test_everything_that_can_be_set() -> None:

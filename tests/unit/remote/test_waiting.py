@@ -7,10 +7,10 @@ from collections.abc import Callable
 
 import pytest
 
-from plasmatui.model.command import CommandError, CommandFailedError
+from plasmatui.model.command import CommandError
 from plasmatui.remote import waiting
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
-from plasmatui.remote.waiting import FailedAttempt, wait_until_down, wait_until_up
+from plasmatui.remote.waiting import FailedAttempt, wait_until_up
 from tests.unit.remote.opensshd import SSHD
 from tests.unit.remote.rig import Rig
 
@@ -82,43 +82,14 @@ async def test_our_own_key_that_cannot_be_used_is_not_waited_for(tries: Tries) -
         await wait_until_up(Scripted(because(ConnectFailure.OWN_KEY)), 60, "", tries[1])
 
 
-@pytest.mark.parametrize(
-    "why", [ConnectFailure.REFUSED, ConnectFailure.UNREACHABLE, ConnectFailure.SILENT, ConnectFailure.HOST_KEY]
-)
-async def test_down_when_nothing_or_another_answers(tries: Tries, why: ConnectFailure) -> None:
-    host = Scripted("a", "a", LOST, because(ConnectFailure.DROPPED), because(why))
-    assert await wait_until_down(host, 60, tries[1]) == f"it is {why}"
-    assert len(tries[0]) == 4
-
-
-async def test_down_and_up_between_two_questions(tries: Tries) -> None:
-    assert await wait_until_down(Scripted("a", LOST, "b"), 60, tries[1]) == "node01 was booted again meanwhile"
-
-
-@pytest.mark.parametrize(
-    "answer",
-    [
-        "a",
-        because(ConnectFailure.DENIED),
-        because(ConnectFailure.DROPPED),
-        because(ConnectFailure.JUMP),
-        CommandFailedError("node01", ["x"], 1),
-    ],
-)
-async def test_what_answers_somehow_is_not_down(tries: Tries, answer: str | CommandError) -> None:
-    with pytest.raises(CommandError, match=r"node01 did not go down within 0\.05 s"):
-        await wait_until_down(Scripted(answer), 0.05, tries[1])
-
-
 async def test_a_limit_holds_for_an_answer_that_does_not_come(tries: Tries) -> None:
     class Hangs(Scripted):
         async def read_boot_id(self, *, timeout: float) -> str:
             await asyncio.get_running_loop().create_future()
             return ""
 
-    for wait in (wait_until_up(Hangs(""), 0.05, "", tries[1]), wait_until_down(Hangs(""), 0.05, tries[1])):
-        with pytest.raises(CommandError, match=r"within 0.05 s"):
-            await wait
+    with pytest.raises(CommandError, match=r"within 0.05 s"):
+        await wait_until_up(Hangs(""), 0.05, "", tries[1])
 
 
 @pytest.mark.needs(SSHD)
@@ -134,11 +105,7 @@ async def test_a_real_sshd_goes_and_comes(openssh: Rig) -> None:
         seen.append(each)
         tried.set()
 
-    def end(_: FailedAttempt) -> None:
-        openssh.server.drop()
-        openssh.server.terminate()
-
-    assert "refused" in await host.wait_until_down(30, on_try=end)
+    await openssh.server.close()
     back = asyncio.create_task(host.wait_until_up(30, on_try=note), name="wait up")
     await tried.wait()
     await openssh.server.start()

@@ -26,7 +26,7 @@ def test_wiped_disk_shows_its_contents_if_it_was_read(disk, words):
 @pytest.mark.parametrize("lines_of", [plan_summary_lines, plan_overview_lines])
 @pytest.mark.parametrize(("order", "is_safe"), [(RebootOrder(), True), (RecoverClusterOrder(), False)])
 def test_quorum_of_a_lost_cluster_is_not_called_safe(lines_of, order, is_safe):
-    step = Step("stop", "Stop etcd", "-", 60.0, disruptive=True, effect=Effect.STOPS_SERVICE)
+    step = Step("stop", "Stop etcd", "-", 60.0, effect=Effect.STOPS_SERVICE)
     notes = ("etcd: the guard's note",)
     voter = NodePlan("n1", (step,), summary=Summary(votes=("etcd",)))
     text = to_plain_text(lines_of(PLAIN_GLYPHS, Plan(order, (voter,), Pace(), "", 2, notes=notes, judged=notes)))
@@ -37,7 +37,7 @@ def test_quorum_of_a_lost_cluster_is_not_called_safe(lines_of, order, is_safe):
 @pytest.mark.parametrize("lines_of", [plan_summary_lines, plan_overview_lines])
 @pytest.mark.parametrize("notes", [(), ("etcd: 2 of 3 voters are left",)])
 def test_recover_calls_quorum_safe_only_if_the_guard_was_asked(lines_of, notes):
-    step = Step("reset", "Reset", "-", 60.0, disruptive=True, effect=Effect.STOPS_MACHINE)
+    step = Step("reset", "Reset", "-", 60.0, effect=Effect.STOPS_MACHINE)
     voter = NodePlan("n1", (step,), summary=Summary(votes=("etcd",)))
     plan = Plan(RecoverOrder(), (voter,), Pace(), "", 2, notes=notes, judged=notes)
     assert ("Quorum is safe." in to_plain_text(lines_of(PLAIN_GLYPHS, plan))) == bool(notes)

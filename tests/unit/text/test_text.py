@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import unicodedata
-from itertools import pairwise
 
 import pytest
 from hypothesis import given
@@ -14,10 +13,8 @@ from plasmatui.text import (
     ELLIPSIS,
     PLACEHOLDER,
     ConsoleDecoder,
-    StreamDecoder,
     clean_line,
     clean_text,
-    decode,
     is_clean,
 )
 
@@ -107,14 +104,6 @@ def test_a_long_line_says_that_it_was_cut() -> None:
 
 def test_an_unterminated_sequence_does_not_hide_the_next_line() -> None:
     assert clean_text("a\x1b]0;never ended\nb") == "a\nb"
-
-
-@given(st.binary(max_size=200), st.lists(st.integers(0, 200), max_size=6))
-def test_a_stream_cut_anywhere_decodes_like_the_whole(data: bytes, cuts: list[int]) -> None:
-    decoder = StreamDecoder()
-    edges = [0, *sorted(min(c, len(data)) for c in cuts), len(data)]
-    pieces = [decoder.feed(data[a:b]) for a, b in pairwise(edges)]
-    assert "".join([*pieces, decoder.finish()]) == decode(data)
 
 
 @pytest.mark.parametrize("box", ["┌─ Setup ─┐ │ é │ ├┼┤ └─┘", "╔═╦═╗ ═╗ █▓▒░ ╚═╝"])

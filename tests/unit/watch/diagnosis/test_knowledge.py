@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.knowledge.line_suspicion import alarm_weight, all_cause_kinds, cause_kind_of
+from plasmatui.knowledge.line_suspicion import _load_guess_table, alarm_weight, cause_kind_of
 from plasmatui.model.catalogue import entries
 from plasmatui.offline.boots_from_files import read_boots_from_files
 from plasmatui.watch.console.reader import SYSTEM_LINE_RE, ConsoleReader
@@ -125,7 +125,7 @@ def test_codes_of_causes_are_unique():
 def test_example_of_each_guess_is_alarming_and_of_its_kind():
     assert [
         kind.example
-        for kind in all_cause_kinds()
+        for kind in _load_guess_table().kinds
         if not alarm_weight(kind.example.encode()) or cause_kind_of(kind.example) != kind
     ] == []
 
@@ -133,5 +133,5 @@ def test_example_of_each_guess_is_alarming_and_of_its_kind():
 def test_no_guess_advises_anything_destructive():
     harmful = re.compile(r"wipe|erase|delete|remove|\brm\b|mkfs|fsck|repair|reinstall|replace|--force|\bdd\b", re.I)
     assert [
-        kind.cause for kind in all_cause_kinds() if harmful.search(kind.remedy) or not kind.remedy.endswith(".")
+        kind.cause for kind in _load_guess_table().kinds if harmful.search(kind.remedy) or not kind.remedy.endswith(".")
     ] == []

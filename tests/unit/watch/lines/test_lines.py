@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from plasmatui.watch.lines.filter import LineFilter, PatternError, TextMatch
 from plasmatui.watch.lines.store import LineOrder, LineStore, StoredLine
 from plasmatui.watch.sources.base import RawLogLine
+from tests.support.line_store import line_counts, stored_line
 
 KINDS = {"kea": "dhcp", "hpa": "tftp", "nginx": "http"}
 _WORDS = st.sampled_from(["DISCOVER", "error", "Error", "", "10.0.0.1", "a\nb", "x" * 40, "kernel\xff"])
@@ -129,7 +130,7 @@ def test_queries_agree_with_a_list(
         assert hits.total == len(passing) == sum(hits.ticks)
 
     asyncio.run(check())
-    assert [store.get_line(line.seq) for line in everything] == everything
+    assert [stored_line(store, line.seq) for line in everything] == everything
 
 
 def many(first: int, count: int, every: int = 1000) -> list[RawLogLine]:
@@ -159,20 +160,14 @@ def test_the_oldest_of_the_largest_goes_first() -> None:
     for turn in range(100):
         store.append("kea", many(turn * 500 + 1, 500), 1.0)
     assert store.memory_bytes <= 2 << 20
-    counts = store.counts_by_source()
-    assert counts["hpa"].lines == 1
-    assert store.get_line(quiet) is not None
-    assert counts["kea"].lines + counts["kea"].dropped_lines == 50_000
-    assert store.dropped_line_count("kea") == counts["kea"].dropped_lines
-    assert counts["kea"].dropped_bytes > 0
-    assert store.get_line(2) is None
+    assert line_counts(store)["hpa"] == 1
+    assert stored_line(store, quiet) is not None
+    assert line_counts(store)["kea"] + store.dropped_line_count("kea") == 50_000
+    assert stored_line(store, 2) is None
     store.set_node_of_line("kea", 2, "node01")
     store.set_node_of_line("nothing", 2, "node01")
-    first = counts["kea"].first_seq
-    assert first is not None
-    kept = store.get_line(first)
-    assert kept is not None
-    assert kept.number == counts["kea"].dropped_lines + 1
+    (kept,) = asyncio.run(store.lines_after(quiet, 1, LineFilter()))
+    assert kept.number == store.dropped_line_count("kea") + 1
 
 
 def test_many_consoles_stay_within_the_limit_and_keep_their_last_lines():
@@ -182,7 +177,7 @@ def test_many_consoles_stay_within_the_limit_and_keep_their_last_lines():
             store.add_source(name, "console")
             store.append(name, many(day * 30 + 1, 30), 1000.0)
             assert store.memory_bytes <= store.max_bytes
-            assert store.counts_by_source()[name].lines >= min(day + 1, 3) * 30
+            assert line_counts(store)[name] >= min(day + 1, 3) * 30
     assert all(store.dropped_line_count(name) for name in names)
 
 
@@ -198,14 +193,14 @@ def test_a_clock_far_ahead_is_not_believed() -> None:
     store = LineStore()
     store.add_source("kea", "dhcp")
     seqs = store.append("kea", [RawLogLine("kea", 1, b"x", wall=9e9), RawLogLine("kea", 2, b"y", wall=1030.0)], 1000.0)
-    assert [line.wall for seq in seqs if (line := store.get_line(seq))] == [1000.0, 1030.0]
+    assert [line.wall for seq in seqs if (line := stored_line(store, seq))] == [1000.0, 1030.0]
 
 
 def test_text_is_clean_and_raw_is_not() -> None:
     store = LineStore()
     store.add_source("nginx", "http")
     (seq,) = store.append("nginx", [RawLogLine("nginx", 1, b"GET \x1b]0;owned\x07/ [red]\xff")], 1.0)
-    line = store.get_line(seq)
+    line = stored_line(store, seq)
     assert line is not None
     assert line.text == "GET / [red]\N{REPLACEMENT CHARACTER}"
     assert line.raw == b"GET \x1b]0;owned\x07/ [red]\xff"

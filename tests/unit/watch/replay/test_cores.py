@@ -10,6 +10,7 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.watch import newest_boots
 from plasmatui.watch.bundle import recordings, replay
 from plasmatui.watch.bundle.bundle import read_bundle
+from tests.support.replay import replay_all, replay_bundle
 from tests.unit.watch.replay.parts import BEGIN, YEAR, write_rack
 
 
@@ -26,23 +27,23 @@ def _by_processes(monkeypatch: pytest.MonkeyPatch, cores: int) -> None:
 def test_processes_do_not_matter(seed: int, begin: float, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     bundle = write_rack(tmp_path, seed, begin=begin)
     _by_processes(monkeypatch, 1)
-    alone = replay.replay_all(bundle)
+    alone = replay_all(bundle)
     _by_processes(monkeypatch, 2)
-    assert replay.replay_all(bundle) == alone
+    assert replay_all(bundle) == alone
     assert len(alone) > 1
     assert {boot.begin and boot.begin // YEAR for boots in alone.values() for boot in boots} == {begin // YEAR}
 
 
 def test_a_process_that_fails_is_done_without(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     bundle = write_rack(tmp_path, 1)
-    alone = replay.replay_all(bundle)
+    alone = replay_all(bundle)
     _by_processes(monkeypatch, 2)
     monkeypatch.setattr(recordings, "_read_log_and_send", lambda *_: 1 // 0)
-    assert replay.replay_all(bundle) == alone
+    assert replay_all(bundle) == alone
 
 
 def test_it_does_not_matter_how_many_packages_a_system_fetches(tmp_path: Path) -> None:
-    few, many = (_told(replay.replay_all(write_rack(tmp_path, 2, packages=count))) for count in (2, 50))
+    few, many = (_told(replay_all(write_rack(tmp_path, 2, packages=count))) for count in (2, 50))
     assert few == many
 
 
@@ -53,7 +54,7 @@ def test_the_newest_boots_are_told_from_the_last_lines(tmp_path: Path, monkeypat
     monkeypatch.setattr(newest_boots, "_TAIL_BYTES", 2500)
     (tmp_path / "ends").mkdir()
     first = newest_boots.read_newest_boots(bundle.files, bundle.nodes, (), tmp_path / "ends")
-    whole = replay.replay_bundle(bundle)
+    whole = replay_bundle(bundle)
     assert first
     assert {node: (boot.begin, boot.reached) for node, boot in first.items()} == {
         node: (whole[node][-1].begin, whole[node][-1].reached) for node in first

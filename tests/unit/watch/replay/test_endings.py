@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.model.words import Severity
-from plasmatui.watch.bundle.replay import replay_all
+from tests.support.replay import replay_all
 from tests.unit.watch.replay.endings.addresses import ADDRESSES
 from tests.unit.watch.replay.endings.boards import BOARDS
 from tests.unit.watch.replay.endings.excerpts import EXCERPTS, GOOD

@@ -10,7 +10,7 @@ import pytest
 
 from plasmatui.watch.bundle.log_exports import read_exported_entries
 from plasmatui.watch.bundle.recognise import recognise_format
-from plasmatui.watch.bundle.replay import replay_all
+from tests.support.replay import replay_all
 from tests.unit.watch.replay.parts import IP, MAC, NODE, bundle
 
 AT = 1_795_856_400

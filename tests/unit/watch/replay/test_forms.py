@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.model.boot import BootTimeline
-from plasmatui.watch.bundle.replay import replay_all
+from tests.support.replay import replay_all
 
 MAC, IP = "52:54:00:00:00:0a", "10.0.0.7"
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.model.words import Stage
-from plasmatui.replay import replay_all
+from tests.support.replay import replay_all
 
 INSTALLER = (
     "iPXE initialising devices...ok\r\n[    0.000000] Linux version 6.6.30\r\n<<< NixOS Stage 1 >>>\r\nnixos login: "

@@ -1,0 +1,27 @@
+"""The boots of a bundle, by its folder."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from plasmatui.model.boot import BootTimeline
+from plasmatui.replay import Warn, join_installations
+from plasmatui.watch.bundle.bundle import Bundle, read_bundle
+from plasmatui.watch.bundle.recordings import load_recordings
+from plasmatui.watch.bundle.replay import replay_recordings
+
+Boots = dict[str, tuple[BootTimeline, ...]]
+
+
+def replay_bundle(bundle: Bundle, warn: Warn = lambda _: None) -> Boots:
+    """Return all boots of each node, the latest last, with the installations that the bundle has the output of."""
+    return join_installations(bundle, replay_recordings(bundle.nodes, load_recordings(bundle.files, warn)), warn)
+
+
+def replay_all(directory: Path, warn: Warn = lambda _: None) -> Boots:
+    return replay_bundle(read_bundle(directory), warn)
+
+
+def replay(directory: Path) -> dict[str, BootTimeline]:
+    """Return the last boot of each node."""
+    return {name: boots[-1] for name, boots in replay_all(directory).items()}
