@@ -14,6 +14,7 @@ python3Packages.buildPythonApplication {
   src = lib.cleanSource ../.;
 
   build-system = [ python3Packages.hatchling ];
+  # Markers are ignored: nixpkgs sets a backport to null for a Python that does not need it.
   dependencies = map (requirement: python3Packages.${nameOf requirement})
     (project.dependencies ++ project.optional-dependencies.matchbox);
 

@@ -6,19 +6,17 @@ directory. A member outside it could overwrite any file of the node at a restore
 
 from __future__ import annotations
 
-import contextlib
 import gzip
 import hashlib
-import shutil
-import subprocess
 import tarfile
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, Final
+from typing import Final
 
 from plasmatui.backups.manifest import SNAPSHOT_CODEC, Backup, BackupError, BackupPart
+from plasmatui.base.zstd import zstd
 from plasmatui.text import clean_line
 
 CHUNK_BYTES: Final = 1 << 20
@@ -87,9 +85,9 @@ def verify_part(directory: Path, part: BackupPart, on_progress: VerifyProgressCa
             raise BackupError(f"{path}: it is damaged: its SHA-256 is {found[:12]}... instead of {part.sha256[:12]}...")
         if part.codec == SNAPSHOT_CODEC:
             return _verify_snapshot_checksum(path, size, found, on_progress)
-        with open_decompressed(path, part.codec) as stream:
+        with gzip.GzipFile(path) if part.codec == "gzip" else zstd.ZstdFile(path) as stream:
             return _read_archive_contents(path, stream, part.path.rstrip("/").rpartition("/")[2], on_progress)
-    except (tarfile.TarError, zlib.error, EOFError, ValueError, OverflowError) as error:
+    except (tarfile.TarError, zlib.error, zstd.ZstdError, EOFError, ValueError, OverflowError) as error:
         raise BackupError(f"{path}: it is not a complete archive: {clean_line(str(error), 200)}") from None
     except OSError as error:
         raise BackupError(f"{path}: {error.strerror or error}") from None
@@ -131,40 +129,8 @@ def _sha256_of_file(path: Path, on_progress: VerifyProgressCallback) -> str:
     return digest.hexdigest()
 
 
-@contextlib.contextmanager
-def open_decompressed(path: Path, codec: str) -> Iterator[IO[bytes]]:
-    """Yield the archive's bytes, decompressed.
-
-    Raises:
-        BackupError: zstd is not installed on this host, or reports that the file is damaged.
-    """
-    if codec == "gzip":
-        import gzip
-
-        with gzip.open(path, "rb") as stream:
-            yield stream  # type: ignore[misc]
-        return
-    program = shutil.which("zstd")
-    if program is None:
-        raise BackupError(f"{path}: this host has no zstd to read it with. Install zstd")
-    argv = (program, "--decompress", "--stdout", "--quiet", "--", str(path))
-    process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-    assert process.stdout is not None
-    try:
-        yield process.stdout
-        while process.stdout.read(CHUNK_BYTES):
-            pass
-        _, errors = process.communicate()
-        if process.returncode != 0:
-            raise BackupError(f"{path}: {clean_line(errors.decode(errors='replace').strip(), 200)}")
-    finally:
-        if process.poll() is None:
-            process.kill()
-        process.communicate()
-
-
 def _read_archive_contents(
-    path: Path, stream: IO[bytes], top_directory: str, on_progress: VerifyProgressCallback
+    path: Path, stream: gzip.GzipFile | zstd.ZstdFile, top_directory: str, on_progress: VerifyProgressCallback
 ) -> ArchiveContents:
     members: list[ArchiveMember] = []
     symlinks: set[str] = set()
@@ -180,7 +146,7 @@ def _read_archive_contents(
             members.append(
                 ArchiveMember(name, kind, info.mode, info.uid, info.gid, info.size if info.isreg() else 0, digest)
             )
-    while stream.read(CHUNK_BYTES):  # gzip checks its checksum at the end
+    while stream.read(CHUNK_BYTES):  # the checksum comes last
         pass
     if not members or members[0].path or members[0].kind != "directory":
         raise BackupError(f"{path}: it does not begin with the directory {top_directory}")

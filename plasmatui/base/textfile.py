@@ -1,7 +1,7 @@
 """Open text files of any origin: compressed or not, in any common encoding.
 
-gzip, bzip2 and xz are unpacked here, zstd and lz4 by the programs of that name. The format is detected from the first
-bytes, never from the file's name.
+The format is detected from the first bytes, never from the file's name. lz4 is unpacked by the program of that name,
+because its library has no wheel for the newest Python, so that installing plasmatui would need a compiler.
 """
 
 from __future__ import annotations
@@ -26,7 +26,6 @@ MAX_COMPRESSION_RATIO: Final = 300
 ALWAYS_ALLOWED_UNPACKED_BYTES: Final = 64 << 20
 """Unpacked bytes that are always allowed, whatever the ratio."""
 
-_DECOMPRESSOR_BY_MAGIC: Final = {b"\x28\xb5\x2f\xfd": "zstd", b"\x04\x22\x4d\x18": "lz4"}
 _READ_AHEAD_BYTES: Final = 1 << 18
 _READ_BUFFER_BYTES: Final = 1 << 16
 _READ_BLOCK_BYTES: Final = 1 << 15
@@ -63,14 +62,18 @@ def open_bytes(path: Path) -> Iterator[IO[bytes]]:
 def _open_decompressed(raw: IO[bytes], path: Path) -> Iterator[IO[bytes]]:
     start = os.pread(raw.fileno(), 6, 0)  # leaves the position where a program that unpacks must find it
     if start.startswith(b"\x1f\x8b"):
-        yield _with_size_limit(cast("IO[bytes]", gzip.GzipFile(fileobj=raw)), path)
+        yield _with_size_limit(cast("IO[bytes]", gzip.GzipFile(fileobj=raw)), path, zlib.error)
     elif start.startswith(b"BZh"):
         yield _with_size_limit(cast("IO[bytes]", bz2.BZ2File(raw)), path)
     elif start == b"\xfd7zXZ\x00":
         with lzma.LZMAFile(raw) as unpacked:
-            yield _with_size_limit(cast("IO[bytes]", unpacked), path)
-    elif (program := _DECOMPRESSOR_BY_MAGIC.get(start[:4])) is not None:
-        with _decompress_with_program(program, raw) as output:
+            yield _with_size_limit(cast("IO[bytes]", unpacked), path, lzma.LZMAError)
+    elif start.startswith(b"\x28\xb5\x2f\xfd"):
+        from plasmatui.base.zstd import zstd
+
+        yield _with_size_limit(cast("IO[bytes]", zstd.ZstdFile(raw)), path, zstd.ZstdError)
+    elif start.startswith(b"\x04\x22\x4d\x18"):
+        with _decompress_lz4(raw) as output:
             yield _with_size_limit(output, path)
     else:
         yield raw
@@ -182,8 +185,9 @@ class _SizeLimitedReader(io.RawIOBase):
     The limit protects against files made to fill the disk or memory.
     """
 
-    def __init__(self, data: IO[bytes], max_bytes: int) -> None:
+    def __init__(self, data: IO[bytes], max_bytes: int, damage_error: type[Exception]) -> None:
         self._source = data
+        self._damage_error = damage_error
         self._bytes_left = max_bytes
 
     def readable(self) -> bool:
@@ -195,7 +199,7 @@ class _SizeLimitedReader(io.RawIOBase):
             piece = self._source.read(len(view))
         except EOFError as error:
             raise PackedError("it is packed, and its end is missing") from error
-        except (OSError, zlib.error, lzma.LZMAError) as error:
+        except (OSError, self._damage_error) as error:
             raise PackedError(f"it is packed, and damaged ({error})") from error
         self._bytes_left -= len(piece)
         if self._bytes_left < 0:
@@ -204,17 +208,17 @@ class _SizeLimitedReader(io.RawIOBase):
         return len(piece)
 
 
-def _with_size_limit(data: IO[bytes], path: Path) -> IO[bytes]:
+def _with_size_limit(data: IO[bytes], path: Path, damage_error: type[Exception] = OSError) -> IO[bytes]:
     max_bytes = max(ALWAYS_ALLOWED_UNPACKED_BYTES, path.stat().st_size * MAX_COMPRESSION_RATIO)
-    return io.BufferedReader(_SizeLimitedReader(data, max_bytes), _READ_BUFFER_BYTES)
+    return io.BufferedReader(_SizeLimitedReader(data, max_bytes, damage_error), _READ_BUFFER_BYTES)
 
 
 @contextmanager
-def _decompress_with_program(program: str, raw: IO[bytes]) -> Iterator[IO[bytes]]:
+def _decompress_lz4(raw: IO[bytes]) -> Iterator[IO[bytes]]:
     try:
-        process = subprocess.Popen([program, "-dcq"], stdin=raw, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        process = subprocess.Popen(["lz4", "-dcq"], stdin=raw, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
     except FileNotFoundError as error:
-        raise PackedError(f"it is packed with {program}, which is not installed here") from error
+        raise PackedError("it is packed with lz4, which is not installed here") from error
     assert process.stdout is not None
     try:
         yield cast("IO[bytes]", _DecompressorOutput(process))

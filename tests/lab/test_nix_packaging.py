@@ -19,8 +19,8 @@ pytestmark = [pytest.mark.lab, pytest.mark.needs("nix-instantiate")]
 ROOT = Path(__file__).parents[2]
 
 IN_NIXPKGS = """
-    asyncssh click clustershell cryptography dnspython grpcio hatchling httptools httpx jinja2 markdown-it-py msgspec
-    prometheus-client
+    asyncssh backports-zstd click clustershell cryptography dnspython grpcio hatchling httptools httpx jinja2
+    markdown-it-py msgspec prometheus-client
     protobuf pyghmi pyyaml sniffio socksio starlette textual uvicorn
 """
 """Names in pkgs/top-level/python-packages.nix. Look there before you add one."""

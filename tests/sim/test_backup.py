@@ -11,7 +11,6 @@ import json
 import shutil
 import signal
 import stat
-import subprocess
 import tarfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -20,6 +19,7 @@ from typing import Any
 import httpx
 import pytest
 
+from plasmatui.base.zstd import zstd
 from plasmatui.model import wire
 from plasmatui.model.operation import (
     BackupOrder,
@@ -250,8 +250,7 @@ def changed_state(backup: Path, node: str, state: bytes) -> None:
     manifest = json.loads((place / "manifest.json").read_text())
     part = next(each for each in manifest["parts"] if each["service"] == "chainfire")
     archive = place / part["file"]
-    raw = subprocess.run(["zstd", "-dcq", archive], capture_output=True, check=True).stdout if (
-        archive.suffix == ".zst") else gzip.decompress(archive.read_bytes())  # fmt: skip
+    raw = (zstd if archive.suffix == ".zst" else gzip).decompress(archive.read_bytes())
     made = io.BytesIO()
     with tarfile.open(fileobj=io.BytesIO(raw)) as old, tarfile.open(fileobj=made, mode="w:gz") as new:
         for member in old:

@@ -8,17 +8,24 @@ in cpio's "newc" format, each compressed or not, with zeros between.
 from __future__ import annotations
 
 import bz2
+import io
 import lzma
 import struct
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import BinaryIO, Final, Protocol
+
+from plasmatui.base.zstd import zstd
 
 CHUNK_BYTES: Final = 1 << 20
 _MAX_OUTPUT_BYTES: Final = 4 << 20
 """Most bytes that are unpacked at once, since a small file can unpack to any size."""
 _MAX_LZMA_MEMORY_BYTES: Final = 1 << 29
+_ANY_ZSTD_WINDOW: Final[dict[int, int]] = {
+    zstd.DecompressionParameter.window_log_max: zstd.DecompressionParameter.window_log_max.bounds()[1]
+}
+"""Kernels unpack what `zstd --long=31` writes, which the library refuses by default."""
 _MAX_CPIO_NAME_BYTES: Final = 4096
 _MAX_LZ4_BLOCK_BYTES: Final = (8 << 20) + (8 << 20) // 255 + 16
 """Most bytes of a block in lz4's legacy format: 8 MiB of data that cannot be compressed."""
@@ -94,8 +101,7 @@ def _read_pe_header(file: BinaryIO, head: bytes) -> tuple[int, int]:
 def read_initrd(file: BinaryIO, size: int, on_progress: ReadProgressCallback = lambda _: None) -> tuple[str, ...]:
     """Read an initrd to its end. Return the formats of its parts, such as `("cpio", "zstd")`.
 
-    For zstd and lz4, only the block lengths are checked. gzip, xz, lzma and bzip2 are unpacked, and the result
-    discarded.
+    For lz4, only the block lengths are checked. The other formats are unpacked, and the result discarded.
 
     Raises:
         ImageError: unknown format, damaged data, or a truncated part.
@@ -104,21 +110,31 @@ def read_initrd(file: BinaryIO, size: int, on_progress: ReadProgressCallback = l
     at = _skip_zeros(file, 0, size)
     while at < size:
         head = _read_at(file, at, 16)
-        kind = next((name for magic, name in _FORMAT_MAGICS if head.startswith(magic)), "")
+        kind = _format_of(head)
         if not kind:
             where = f"at byte {at}, behind {parts[-1]}, " if parts else ""
             raise ImageError(f"{where}it is of no format that a kernel unpacks, but {_describe_content(head)}")
-        try:
+        if kind in _DECOMPRESSOR_BY_FORMAT:
+            end = _read_compressed_cpio(kind, file, at, on_progress)
+        else:
             end = _READER_BY_FORMAT[kind](file, at, size, on_progress)
-        except (zlib.error, lzma.LZMAError, OSError, EOFError) as error:
-            if isinstance(error, OSError) and error.errno is not None:
-                raise
-            raise ImageError(f"the {kind} part at byte {at} is damaged: {error}") from error
         parts.append(kind)
         at = _skip_zeros(file, end, size)
     if not parts:
         raise ImageError("it is empty")
     return tuple(parts)
+
+
+def unpack_leading_zstd_parts(file: BinaryIO, size: int) -> Iterator[bytes]:
+    """Yield the contents of an initrd, up to its first part that is not compressed with zstd. Raises `ImageError`."""
+    at = 0
+    while _format_of(_read_at(file, at, 16)) == "zstd":
+        yield from _unpack_part("zstd", file, at, lambda _: None)
+        at = _skip_zeros(file, file.tell(), size)
+
+
+def _format_of(head: bytes) -> str:
+    return next((name for magic, name in _FORMAT_MAGICS if head.startswith(magic)), "")
 
 
 def _read_at(file: BinaryIO, offset: int, length: int) -> bytes:
@@ -208,8 +224,10 @@ class _GzipDecompressor:
         return len(self._decompressor.unused_data)
 
 
-class _LzmaOrBzip2Decompressor:
-    def __init__(self, decompressor: lzma.LZMADecompressor | bz2.BZ2Decompressor) -> None:
+class _BufferingDecompressor:
+    """A decompressor that, unlike zlib's, keeps the input that it has not used yet."""
+
+    def __init__(self, decompressor: lzma.LZMADecompressor | bz2.BZ2Decompressor | zstd.ZstdDecompressor) -> None:
         self._decompressor = decompressor
 
     def feed(self, data: bytes) -> tuple[bytes, bool]:
@@ -225,57 +243,31 @@ class _LzmaOrBzip2Decompressor:
         return len(self._decompressor.unused_data)
 
 
-def _make_decompressing_reader(
-    kind: str, make_decompressor: Callable[[], _Decompressor]
-) -> Callable[[BinaryIO, int, int, ReadProgressCallback], int]:
-    def read(file: BinaryIO, begin: int, size: int, on_progress: ReadProgressCallback) -> int:
-        unpacker, at, first_bytes, needs_input = make_decompressor(), begin, b"", True
-        file.seek(at)
-        while not unpacker.is_finished:
-            data = file.read(CHUNK_BYTES) if needs_input else b""
-            at += len(data)
-            on_progress(len(data))
-            is_input_exhausted = needs_input and not data
-            out, needs_input = unpacker.feed(data)
-            if is_input_exhausted and not out and not unpacker.is_finished:
-                raise _truncation_error(kind, begin, size)
-            first_bytes = (first_bytes + out[:6])[:6] if len(first_bytes) < 6 else first_bytes
-        if not first_bytes.startswith(b"0707"):
-            raise ImageError(
-                f"its {kind} part at byte {begin} holds no cpio archive, but {_describe_content(first_bytes)}"
-            )
-        return at - unpacker.unused_bytes
-
-    return read
+def _read_compressed_cpio(kind: str, file: BinaryIO, begin: int, on_progress: ReadProgressCallback) -> int:
+    first_bytes = b""
+    for data in _unpack_part(kind, file, begin, on_progress):
+        first_bytes = (first_bytes + data[:6])[:6]
+    if not first_bytes.startswith(b"0707"):
+        raise ImageError(f"its {kind} part at byte {begin} holds no cpio archive, but {_describe_content(first_bytes)}")
+    return file.tell()
 
 
-def _read_zstd_frame(file: BinaryIO, begin: int, size: int, on_progress: ReadProgressCallback) -> int:
-    """Read a zstd frame. RFC 8878 section 3.1.1: a header, then blocks with their lengths."""
-    descriptor = _read_at(file, begin + 4, 1)
-    if not descriptor:
-        raise _truncation_error("zstd", begin, size)
-    flags = descriptor[0]
-    single, checksum = flags >> 5 & 1, flags >> 2 & 1
-    content = (1 if single else 0, 2, 4, 8)[flags >> 6]
-    at = begin + 5 + (0 if single else 1) + (0, 1, 2, 4)[flags & 3] + content
-    last = False
-    while not last:
-        header = _read_at(file, at, 3)
-        if len(header) < 3:
-            raise _truncation_error("zstd", begin, size)
-        word = int.from_bytes(header, "little")
-        last, kind, length = bool(word & 1), word >> 1 & 3, word >> 3
-        if kind == 3:
-            raise ImageError(f"its zstd part is damaged at byte {at}: no block is there")
-        step = 3 + (1 if kind == 1 else length)
-        at += step
-        on_progress(step)
-        if at > size:
-            raise _truncation_error("zstd", begin, size)
-    at += 4 * checksum
-    if at > size:
-        raise _truncation_error("zstd", begin, size)
-    return at
+def _unpack_part(kind: str, file: BinaryIO, begin: int, on_progress: ReadProgressCallback) -> Iterator[bytes]:
+    """Yield the contents of a compressed part, and leave the file at the part's end."""
+    decompressor, needs_input = _DECOMPRESSOR_BY_FORMAT[kind](), True
+    file.seek(begin)
+    while not decompressor.is_finished:
+        data = file.read(CHUNK_BYTES) if needs_input else b""
+        on_progress(len(data))
+        is_input_exhausted = needs_input and not data
+        try:
+            out, needs_input = decompressor.feed(data)
+        except (zlib.error, lzma.LZMAError, zstd.ZstdError, OSError, EOFError) as error:
+            raise ImageError(f"the {kind} part at byte {begin} is damaged: {error}") from error
+        if is_input_exhausted and not out and not decompressor.is_finished:
+            raise _truncation_error(kind, begin, file.tell())
+        yield out
+    file.seek(-decompressor.unused_bytes, io.SEEK_CUR)
 
 
 def _read_skippable_frame(file: BinaryIO, begin: int, size: int, on_progress: ReadProgressCallback) -> int:
@@ -323,18 +315,15 @@ _FORMAT_MAGICS: Final = (
     (b"BZh", "bzip2"),
     (b"\x5d\0\0", "lzma"),
 )
+_DECOMPRESSOR_BY_FORMAT: Final[dict[str, Callable[[], _Decompressor]]] = {
+    "gzip": _GzipDecompressor,
+    "xz": lambda: _BufferingDecompressor(lzma.LZMADecompressor(lzma.FORMAT_XZ, memlimit=_MAX_LZMA_MEMORY_BYTES)),
+    "lzma": lambda: _BufferingDecompressor(lzma.LZMADecompressor(lzma.FORMAT_ALONE, memlimit=_MAX_LZMA_MEMORY_BYTES)),
+    "bzip2": lambda: _BufferingDecompressor(bz2.BZ2Decompressor()),
+    "zstd": lambda: _BufferingDecompressor(zstd.ZstdDecompressor(options=_ANY_ZSTD_WINDOW)),
+}
 _READER_BY_FORMAT: Final[dict[str, Callable[[BinaryIO, int, int, ReadProgressCallback], int]]] = {
     "cpio": _read_cpio,
-    "gzip": _make_decompressing_reader("gzip", _GzipDecompressor),
-    "xz": _make_decompressing_reader(
-        "xz", lambda: _LzmaOrBzip2Decompressor(lzma.LZMADecompressor(lzma.FORMAT_XZ, memlimit=_MAX_LZMA_MEMORY_BYTES))
-    ),
-    "lzma": _make_decompressing_reader(
-        "lzma",
-        lambda: _LzmaOrBzip2Decompressor(lzma.LZMADecompressor(lzma.FORMAT_ALONE, memlimit=_MAX_LZMA_MEMORY_BYTES)),
-    ),
-    "bzip2": _make_decompressing_reader("bzip2", lambda: _LzmaOrBzip2Decompressor(bz2.BZ2Decompressor())),
-    "zstd": _read_zstd_frame,
     "zstd-skippable": _read_skippable_frame,
     "lz4": _read_legacy_lz4,
     "lz4-frame": _reject_lz4_frame,

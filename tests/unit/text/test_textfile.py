@@ -17,6 +17,7 @@ from plasmatui.base.textfile import (
     open_bytes,
     open_lines,
 )
+from plasmatui.base.zstd import zstd
 
 TEXT = "first\r\nsecond \n\u00e4\nlast"
 LINES = ["first", "second ", "\u00e4", "last"]
@@ -33,6 +34,7 @@ FORMS = {
     "bzip2": lambda: bz2.compress(TEXT.encode()),
     "xz": lambda: lzma.compress(TEXT.encode()),
     "zstd": lambda: _by_program("zstd"),
+    "two zstd files in one": lambda: zstd.compress(TEXT.encode()[:9]) + zstd.compress(TEXT.encode()[9:]),
     "lz4": lambda: _by_program("lz4"),
     "byte-order mark": lambda: TEXT.encode("utf-8-sig"),
     "UTF-16": lambda: TEXT.encode("utf-16"),
@@ -51,8 +53,14 @@ def test_every_form_gives_the_same_lines(form: str, tmp_path: Path) -> None:
         assert list(lines) == LINES
 
 
-def test_a_packed_file_that_was_cut_or_changed_says_so(tmp_path: Path) -> None:
-    whole = gzip.compress(bytes(range(256)) * 40)
+@pytest.mark.parametrize(
+    "compress",
+    [gzip.compress, lambda data: zstd.compress(data, options={zstd.CompressionParameter.checksum_flag: 1})],
+    ids=["gzip", "zstd"],
+)
+def test_a_packed_file_that_was_cut_or_changed_says_so(compress, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("PATH", "")
+    whole = compress(bytes(range(256)) * 40)
     (tmp_path / "log").write_bytes(whole[:-9])
     with open_bytes(tmp_path / "log") as data, pytest.raises(PackedError, match="its end is missing"):
         data.read()
@@ -62,8 +70,9 @@ def test_a_packed_file_that_was_cut_or_changed_says_so(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_file_made_to_fill_the_memory_is_refused(tmp_path: Path) -> None:
-    (tmp_path / "log").write_bytes(gzip.compress(bytes(ALWAYS_ALLOWED_UNPACKED_BYTES * 2), 9))
+@pytest.mark.parametrize("compress", [gzip.compress, zstd.compress], ids=["gzip", "zstd"])
+def test_a_file_made_to_fill_the_memory_is_refused(compress, tmp_path: Path) -> None:
+    (tmp_path / "log").write_bytes(compress(bytes(ALWAYS_ALLOWED_UNPACKED_BYTES * 2), 9))
     with open_lines(tmp_path / "log") as lines, pytest.raises(PackedError, match="unpacks to more than"):
         sum(map(len, lines))
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import posixpath
-import shutil
 
+from plasmatui.base.zstd import zstd
 from plasmatui.sim.host.commands.arguments import Options
 from plasmatui.sim.host.shell import Call, Command
 from plasmatui.sim.host.tar import pack, unpack
@@ -22,7 +21,7 @@ async def _tar(call: Call) -> int:
     if "x" in options:
         archive = await call.input() if from_pipe else call.files.read(options["f"])
         if "zstd" in options:
-            archive = await _through_zstd(archive, "-dcq")
+            archive = _decompress_zstd(archive)
         strip = int(options.get("strip-components", "0"))
         problem = unpack(call.files, directory, archive, strip=strip, owners="same-owner" in options)
         return call.fail(f"tar: {problem}", 2) if problem else 0
@@ -30,7 +29,7 @@ async def _tar(call: Call) -> int:
         return call.fail(f"tar: {options.rest[0]}: Cannot stat: No such file or directory", 2)
     data = pack(call.files, directory, options.rest, compressed="z" in options, exclude=options.each("exclude"))
     if "zstd" in options:
-        data = await _through_zstd(data, "-cq")
+        data = _compress_zstd(data)
     if from_pipe:
         call.write(data)
     else:
@@ -38,18 +37,23 @@ async def _tar(call: Call) -> int:
     return 0
 
 
-async def _through_zstd(data: bytes, *options: str) -> bytes:
-    """Run the zstd of the real host. Return nothing if it fails."""
-    process = await asyncio.create_subprocess_exec(
-        "zstd", *options, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.DEVNULL,
-    )  # fmt: skip
-    return (await process.communicate(data))[0]
+def _compress_zstd(data: bytes) -> bytes:
+    return zstd.compress(data, options={zstd.CompressionParameter.checksum_flag: True})  # as the program does
+
+
+def _decompress_zstd(data: bytes) -> bytes:
+    """Return nothing for damaged data."""
+    try:
+        return zstd.decompress(data)
+    except zstd.ZstdError:
+        return b""
 
 
 async def _zstd(call: Call) -> int:
-    call.write(await _through_zstd(await call.input(), *call.arguments))
+    """`zstd` and `zstd -d`, from the input to the output."""
+    convert = _decompress_zstd if "d" in Options(call.arguments, (), aliases={"decompress": "d"}) else _compress_zstd
+    call.write(convert(await call.input()))
     return 0
 
 
-COMMANDS: dict[str, Command] = {"tar": _tar, **({"zstd": _zstd} if shutil.which("zstd") else {})}
+COMMANDS: dict[str, Command] = {"tar": _tar, "zstd": _zstd}

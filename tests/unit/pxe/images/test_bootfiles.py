@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from plasmatui.base.zstd import zstd
 from plasmatui.pxe.images.boot_files import ImageError, KernelProperties, read_initrd, read_kernel
 from tests.support import images
 
@@ -85,8 +86,13 @@ def test_any_bytes_are_read_or_refused(head: bytes, data: bytes) -> None:
             read(head + data)
 
 
-def test_damage_inside_gzip_is_found() -> None:
-    data = bytearray(images.initrd("gzip"))
+@pytest.mark.parametrize(
+    "whole",
+    [images.initrd("gzip"), zstd.compress(images.initrd("cpio"), options={zstd.CompressionParameter.checksum_flag: 1})],
+    ids=["gzip", "zstd"],
+)
+def test_damage_inside_a_compressed_part_is_found(whole: bytes) -> None:
+    data = bytearray(whole)
     data[-6] ^= 1
     with pytest.raises(ImageError, match="damaged"):
         parts(bytes(data))
@@ -118,7 +124,12 @@ def test_lz4_frames_are_refused_because_kernels_do() -> None:
     "program",
     [
         pytest.param(words, marks=pytest.mark.needs(words[0]))
-        for words in (("zstd", "-19", "-c"), ("lz4", "-l", "-c"), ("xz", "--check=crc32", "-c"))
+        for words in (
+            ("zstd", "-19", "-c"),
+            ("zstd", "--long=28", "-c"),
+            ("lz4", "-l", "-c"),
+            ("xz", "--check=crc32", "-c"),
+        )
     ],
 )
 def test_what_the_packers_themselves_write_is_read(program: tuple[str, ...]) -> None:

@@ -241,7 +241,7 @@ def real_initrd(directory: Path, toplevel: str) -> bytes:
 @pytest.mark.needs("zstd", "mksquashfs")
 @pytest.mark.parametrize(
     ("toplevel", "zeroed", "message"),
-    [(TOPLEVEL, 0, ""), (TOPLEVEL, 4096, "it is damaged"), (OTHER, 0, "of another build than the script")],
+    [(TOPLEVEL, 0, ""), (TOPLEVEL, 4096, "is damaged"), (OTHER, 0, "of another build than the script")],
 )
 def test_initrd_is_unpacked_and_compared_with_the_script(site, capsys, toplevel, zeroed, message):
     initrd = bytearray(real_initrd(site.root, toplevel))

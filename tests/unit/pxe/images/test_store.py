@@ -297,7 +297,7 @@ def test_a_changed_or_truncated_version_is_found(store: ImageStore, tmp_path: Pa
     assert any("cut off" in message for message in messages)
     with pytest.raises(ImageStoreError, match="the manifest says"):
         activate(store, version)
-    path.write_bytes(data[:-3] + b"abc")  # of zstd's check sum, which nobody computes
+    path.write_bytes(data[:-3] + b"abc")  # this zstd frame has no checksum
     messages = [check.message for check in check_version(store, version).checks if check.ok is False]
     assert messages == ["initrd was changed: its SHA-256 is not the manifest's"]
 
