@@ -6,7 +6,6 @@ A file defines colours and colour roles. States are drawn in the colour of their
 from __future__ import annotations
 
 import os
-import re
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +16,7 @@ from textual.color import Color, ColorParseError
 from textual.theme import BUILTIN_THEMES, Theme
 
 import plasmatui
+from plasmatui.inventory.text.plain import PlainError, read_plain
 from plasmatui.paths import config_dir
 from plasmatui.text import shown
 
@@ -56,9 +56,6 @@ _BASE_COLOUR_NAMES = (
 )
 _THEME_FILE_KEYS = frozenset(("name", "dark", "ansi", "colors", "roles"))
 _MAX_THEME_FILE_CHARS = 64 * 1024
-
-_SIMPLE_YAML_LINE_RE = re.compile(r'(  )?([a-z]+):(?: (?:"([ !#-\[\]-~]*)"|([a-z][a-z0-9_-]*)))?(?: +#[ -~]*)?')
-_YAML_NON_STRING_WORDS = frozenset(("yes", "no", "on", "off", "null"))
 
 
 class ThemeError(ValueError):
@@ -120,52 +117,18 @@ def read_theme(path: Path) -> ThemeFile:
         ThemeError: the file cannot be read, is not YAML, or is no valid theme.
     """
     try:
-        with path.open(encoding="utf-8") as file:
+        with path.open(encoding="utf-8-sig") as file:
             text = file.read(_MAX_THEME_FILE_CHARS + 1)
         if len(text) > _MAX_THEME_FILE_CHARS:
             raise ThemeError(f"{path}: longer than {_MAX_THEME_FILE_CHARS} characters")
-        data = parse_simple_yaml(text) or _parse_full_yaml(path, text)
+        data = read_plain(text)
+    except PlainError as error:
+        raise ThemeError(f"{path}:{error.line}:{error.column}: invalid YAML: {error}") from error
     except (OSError, UnicodeDecodeError) as error:
         raise ThemeError(f"{path}: {error}") from error
     if not isinstance(data, dict):
         raise ThemeError(f"{path}: expected a mapping with name, colors and roles")
     return _build_theme(path, data)
-
-
-def parse_simple_yaml(text: str) -> dict[str, Any] | None:
-    """Read a file that is written like the shipped themes, None if it is not.
-
-    The screen starts faster without a YAML parser.
-    """
-    found: dict[str, Any] = {}
-    inner = found
-    for line in text.split("\n"):
-        if not line or re.fullmatch(r"#[ -~]*", line):
-            continue
-        match = _SIMPLE_YAML_LINE_RE.fullmatch(line)
-        if match is None:
-            return None
-        indent, key, quoted, word = match.groups()
-        if not indent:
-            inner = found
-        elif inner is found:
-            return None
-        if key in inner or word in _YAML_NON_STRING_WORDS or (indent and quoted is None and word is None):
-            return None
-        if quoted is None and word is None:
-            inner = found[key] = {}
-        else:
-            inner[key] = quoted if word is None else {"true": True, "false": False}.get(word, word)
-    return None if {} in found.values() else found
-
-
-def _parse_full_yaml(path: Path, text: str) -> object:
-    from plasmatui.inventory.text.plain import PlainError, read_plain
-
-    try:
-        return read_plain(text.removeprefix("\ufeff"))
-    except PlainError as error:
-        raise ThemeError(f"{path}:{error.line}:{error.column}: invalid YAML: {error}") from error
 
 
 def _build_theme(path: Path, data: dict[Any, Any]) -> ThemeFile:

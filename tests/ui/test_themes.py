@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 from textual.color import Color
 
-from plasmatui.inventory.text.plain import read_plain
 from plasmatui.paths import config_dir
 from plasmatui.ui import themes
 from plasmatui.ui.themes import (
@@ -15,7 +14,6 @@ from plasmatui.ui.themes import (
     ThemeError,
     load_themes,
     packaged_themes_dir,
-    parse_simple_yaml,
     read_theme,
 )
 from tests.ui.fake import FakeWorld
@@ -37,34 +35,6 @@ def test_shipped_themes_are_complete() -> None:
     assert set(found) == SHIPPED
     for file in found.values():
         assert set(file.roles) == set(COLOUR_ROLES)
-
-
-def test_the_simple_reader_agrees_with_the_yaml_parser() -> None:
-    for path in packaged_themes_dir().glob("*.yaml"):
-        text = path.read_text()
-        assert parse_simple_yaml(text) == read_plain(text), path
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "name: on",
-        "name: 12",
-        "name: 'mine'",
-        "name: &a mine",
-        "name: a\nname: b",
-        "colors:",
-        "colors:\n  primary:",
-        "  primary: red",
-        "colors:\n   primary: red",
-        'name: "a\\x41"',
-        "- a",
-        "---\nname: a",
-        "name: a\r\n",
-    ],
-)
-def test_the_simple_reader_leaves_the_rest_to_the_yaml_parser(text: str) -> None:
-    assert parse_simple_yaml(text) is None
 
 
 def contrast(one: Color, other: Color) -> float:
