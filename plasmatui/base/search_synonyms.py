@@ -54,7 +54,7 @@ SYNONYMS: Final = {
     "luks, fde": "encrypt",
     "decrypt": "unlock",
     # operations
-    "deploy, apply, rebuild, upgrade, rollout, push": "update, deploy",
+    "deploy, deployment, apply, rebuild, upgrade, rollout, push": "update, deploy, deployment",
     "dryrun, diff, preview, noop": "dry run",
     "rollback, revert, undo, downgrade": "roll back, rollback",
     "roll back": "rollback",

@@ -50,6 +50,8 @@ def test_the_better_section_comes_first(tmp_path: Path, query: str, worse: str, 
         ("role", "Roll back.", False),
         ("how to", "How to do it.", False),
         ("([", "([", False),
+        ('"fan* AND NOT (body: ^', "Replace a fan.", True),
+        ("deploy", "A deployment.", True),
     ],
 )
 def test_which_words_match(tmp_path: Path, query: str, text: str, is_found: bool) -> None:
