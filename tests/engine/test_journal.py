@@ -164,7 +164,7 @@ async def test_a_full_disk_is_said_and_nothing_is_lost(tmp_path: Path, monkeypat
     await until(lambda: not journal.write_problem)
     assert await journal.flush()
     assert said[0].endswith("disk is full")
-    assert "kept again" in said[-1]
+    await until(lambda: "kept again" in said[-1])
     await journal.close()
     journal = await opened(tmp_path / "journal.db")
     assert [each.number for each in await journal.read_events("", 0, 10)] == [2, 1]
