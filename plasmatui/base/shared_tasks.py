@@ -1,9 +1,11 @@
-"""Waits for a task that outlives its waiter."""
+"""Waits for a task that a cancel of its waiter does not interrupt."""
 
 from __future__ import annotations
 
 import asyncio
-from typing import TypeVar
+import contextlib
+from collections.abc import Callable, Coroutine
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 
@@ -16,3 +18,37 @@ async def await_without_cancelling(task: asyncio.Task[T]) -> T:
     if not task.done():
         await asyncio.wait((task,))
     return task.result()
+
+
+async def finish_despite_cancel(work: Coroutine[Any, Any, T], grace_seconds: float, name: str) -> T:
+    """Return the result of `work`. If the caller is cancelled, let `work` go on for `grace_seconds` first.
+
+    This is for work that takes something from a server, which would be lost if its answer were not read.
+    """
+    task = asyncio.create_task(work, name=name)
+    try:
+        return await await_without_cancelling(task)
+    except asyncio.CancelledError:
+        timer = asyncio.get_running_loop().call_later(grace_seconds, task.cancel)
+        while not task.done():
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.wait((task,))
+        timer.cancel()
+        if not task.cancelled():
+            task.exception()  # marks it as retrieved: the caller gets the cancel
+        raise
+
+
+async def discard_if_cancelled(work: Coroutine[Any, Any, T], discard: Callable[[T], object], name: str) -> T:
+    """Return the result of `work`. If the caller is cancelled, `work` goes on, and `discard` gets its result."""
+
+    def discard_result(task: asyncio.Task[T]) -> None:
+        if not task.cancelled() and task.exception() is None:
+            discard(task.result())
+
+    task = asyncio.create_task(work, name=name)
+    try:
+        return await await_without_cancelling(task)
+    except asyncio.CancelledError:
+        task.add_done_callback(discard_result)
+        raise

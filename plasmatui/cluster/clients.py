@@ -24,6 +24,7 @@ import httpx
 import msgspec
 
 from plasmatui.base import sent_commands
+from plasmatui.base.http_transport import ReusingTransport
 from plasmatui.base.routing import is_loopback
 from plasmatui.cluster.connect_limiter import ConnectLimiter
 from plasmatui.cluster.endpoint import RouteFinder, ServiceEndpoint, ServiceRoute
@@ -258,7 +259,7 @@ class ClusterClients:
         token = await self._read_token(node, service_entry) if token is None and service_entry.token.given else token
         context, name = await self._tls_context_for(node, service_entry), self.host_name_of(node)
         route = await self.endpoint_of(node, service, service_entry.port).find_route()
-        transport = httpx.AsyncHTTPTransport(verify=context, trust_env=False, uds=route.socket_path)
+        transport = ReusingTransport(context, max_connections=1, keep_alive_seconds=0, tunnel_socket=route.socket_path)
         headers = {"Accept-Encoding": "identity"} | ({"Authorization": f"Bearer {token}"} if token else {})
         url = httpx.URL(self.etcd_url(node, service) + path, host=route.address)
         sent_commands.note_sent_command(f"{method} {path} to {service} on {node}")

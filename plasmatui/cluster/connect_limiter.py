@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final
+
+from plasmatui.base.http_transport import TraceHook
 
 MAX_CONCURRENT_CONNECTS: Final = 8
 
@@ -19,8 +21,6 @@ SLOT_RELEASE_DELAY: Final = 0.2
 SLOT_WAIT_TIMEOUT: Final = 1.0
 """Maximum seconds to wait for a slot. After that, the connection is established without one. The request's own time
 limit keeps running meanwhile."""
-
-HttpcoreTraceHook = Callable[[str, Mapping[str, Any]], Awaitable[None]]
 
 _CONNECT_END_EVENTS: Final = frozenset(
     ("connection.connect_tcp.failed", "connection.start_tls.complete", "connection.start_tls.failed")
@@ -50,7 +50,7 @@ class ConnectLimiter:
             release_timer = asyncio.get_running_loop().call_later(SLOT_RELEASE_DELAY, release)
         return release
 
-    def make_trace_hook(self) -> HttpcoreTraceHook:
+    def make_trace_hook(self) -> TraceHook:
         """Return httpcore's `trace` extension for one request, which holds a slot while the request connects.
 
         httpcore calls and awaits it at each of its steps.

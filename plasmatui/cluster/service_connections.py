@@ -3,8 +3,7 @@
 Reads without a token use connections of our own (`keepalive_connection.py`), all others httpx.
 
 httpx's transport is used directly: its client adds cookies, redirects, logins and proxies, which are not wanted and
-would double the cost. Each service of a node has its own pool, because httpcore checks every connection of a pool at
-each request.
+would double the cost.
 """
 
 from __future__ import annotations
@@ -19,6 +18,7 @@ from typing import Final
 
 import httpx
 
+from plasmatui.base.http_transport import ReusingTransport
 from plasmatui.cluster import certificate
 from plasmatui.cluster.connect_limiter import ConnectLimiter
 from plasmatui.cluster.keepalive_connection import HttpReply, KeepAliveConnection
@@ -32,7 +32,8 @@ MAX_CONNECTION_AGE_SECONDS: Final = 870.0
 changed. With the time until the next check, this is within 15 minutes."""
 MAX_KEEPALIVE_CONNECTIONS: Final = 2
 """Most connections of our own to a service: its health and its API may have different ports, and are read at once."""
-_HTTPX_POOL_LIMITS: Final = httpx.Limits(max_connections=16, max_keepalive_connections=16, keepalive_expiry=600.0)
+_MAX_HTTPX_CONNECTIONS: Final = 16
+_HTTPX_KEEP_ALIVE_SECONDS: Final = 600.0
 _HTTPX_TIMEOUT: Final = httpx.Timeout(None, connect=CONNECT_TIMEOUT, pool=CONNECT_TIMEOUT)
 """Reading and writing have no limit here, because each caller limits its whole request."""
 _HEADERS: Final = {"Accept": "application/json", "Accept-Encoding": "identity", "User-Agent": "plasmatui"}
@@ -60,7 +61,7 @@ class ServiceConnections:
         default_factory=lambda: time.monotonic() + MAX_CONNECTION_AGE_SECONDS * random.uniform(0.5, 1.0)  # noqa: S311
     )
     _idle_connections: list[KeepAliveConnection] = field(default_factory=list)  # those that are not in use
-    _transport: httpx.AsyncHTTPTransport | None = None
+    _transport: ReusingTransport | None = None
 
     async def try_plain_get(self, port: int, path: str, max_body_bytes: int) -> HttpReply | None:
         """Send a GET request over a connection of our own. Return None if httpx must send it."""
@@ -87,8 +88,11 @@ class ServiceConnections:
         """Send a request of any method through httpx, and return the answer."""
         extensions: dict[str, object] = {"sni_hostname": self.host_name, "timeout": _HTTPX_TIMEOUT.as_dict()}
         if self._transport is None:
-            self._transport = httpx.AsyncHTTPTransport(
-                verify=self.tls_context, trust_env=False, limits=_HTTPX_POOL_LIMITS, uds=self.tunnel_socket
+            self._transport = ReusingTransport(
+                self.tls_context,
+                max_connections=_MAX_HTTPX_CONNECTIONS,
+                keep_alive_seconds=_HTTPX_KEEP_ALIVE_SECONDS,
+                tunnel_socket=self.tunnel_socket,
             )
             extensions["trace"] = self.connect_limiter.make_trace_hook()
         headers = {"Host": f"{self.host_name}:{port}", **_HEADERS}
@@ -125,9 +129,7 @@ class UnreadableBodyError(Exception):
         self.head = head
 
 
-async def _send_with_httpx(
-    transport: httpx.AsyncHTTPTransport, request: httpx.Request, max_body_bytes: int
-) -> HttpReply:
+async def _send_with_httpx(transport: ReusingTransport, request: httpx.Request, max_body_bytes: int) -> HttpReply:
     response = await transport.handle_async_request(request)
     try:
         stream = response.extensions.get("network_stream")

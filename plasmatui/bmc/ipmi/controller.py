@@ -166,7 +166,7 @@ class IpmiController(IpmiControllerBase):
         try:
             alive = old is not None and await _is_session_alive(old)
         except asyncio.CancelledError:
-            session.drop("cancelled")
+            session.abandon()
             raise
         if old is not None and alive:
             await session.close()

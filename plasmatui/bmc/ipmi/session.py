@@ -124,13 +124,17 @@ class IpmiSession:
         return self._handshake.suite
 
     async def wait_for_login(self) -> None:
-        """Wait until the session is open.
+        """Wait until the session is open. If the wait is cancelled, the session is abandoned.
 
         Raises:
             LogonError: the login failed; the session is dropped.
         """
         try:
-            await self._login_result
+            await asyncio.wait((self._login_result,))
+            self._login_result.result()
+        except asyncio.CancelledError:
+            self.abandon()
+            raise
         except BaseException:
             self.drop("logon failed")
             raise
@@ -204,6 +208,20 @@ class IpmiSession:
             self.drop("closed")
         return False
 
+    def abandon(self) -> None:
+        """Log out without waiting for the answer.
+
+        A login that the BMC has answered is completed first, because only an open session can give its slot back.
+        """
+        if self.last_packet_at and not self._login_result.done():
+            self._login_result.add_done_callback(lambda _: self.abandon())
+            return
+        if self._is_open:
+            sequence = (self._request_sequence + 1) & 0x3F
+            message = packets.build_request(NETFN_APP, CLOSE_SESSION, sequence, struct.pack("<I", self.id))
+            self._send_payload(packets.IPMI_MESSAGE, message)
+        self.drop("cancelled")
+
     def drop(self, why: str) -> None:
         """End the session without telling the BMC, because it is lost or the login failed."""
         if self._ended:
@@ -216,8 +234,7 @@ class IpmiSession:
         self._fail_pending_request(SessionLostError(why))
         if not self._login_result.done():
             self._login_result.set_exception(LogonError("bmc-unreachable", why))
-        if not self._login_result.cancelled():
-            self._login_result.exception()  # marks it as retrieved: its caller may be gone
+        self._login_result.exception()  # marks it as retrieved: its caller may be gone
 
     # --- login ---------------------------------------------------------------------------------------------------
 

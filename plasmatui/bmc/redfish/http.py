@@ -24,6 +24,8 @@ import httpx
 
 from plasmatui.base import secret_masking
 from plasmatui.base.hostnames import is_same_host
+from plasmatui.base.http_transport import ReusingTransport
+from plasmatui.base.shared_tasks import finish_despite_cancel
 from plasmatui.base.tls import exception_chain
 from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError, PasswordChangeRequiredError
 from plasmatui.bmc.credentials import read_password
@@ -49,6 +51,9 @@ TCP_ACK_TIMEOUT: Final = 10.0
 """Seconds within which the BMC must acknowledge a request at the TCP level, however long its answer takes. This
 distinguishes a dead BMC from a slow one."""
 KEEP_ALIVE_SECONDS: Final = 600.0
+CANCELLED_LOGIN_TIMEOUT: Final = 3.0
+"""Seconds for which a login still waits for its answer after a cancel. The answer names the new session, which would
+otherwise occupy one of the BMC's few slots until it expires."""
 _MAX_REQUESTS_WITH_REDIRECTS: Final = 6
 MAX_BODY_BYTES: Final = 4 * 1024 * 1024
 """Maximum bytes of an answer. The longest real ones, event logs in one page, are below 2 MB."""
@@ -57,6 +62,8 @@ _MAX_HEADER_CHARS: Final = 4096
 # Messages of h11 and httpcore for a closed connection. Their other protocol errors are real ones.
 _CONNECTION_CLOSED_RE: Final = re.compile("Server disconnected|peer closed connection")
 _REDIRECT_STATUSES: Final = frozenset({301, 302, 303, 307, 308})
+_REDIRECTS_OF_WRITES: Final = frozenset({301, 307, 308})
+"""After 302 and 303, the write may have been made (RFC 9110, section 15.4), so it is not sent again."""
 _UNSUPPORTED_STATUSES: Final = frozenset({404, 405, 501})
 # Message ids end with the same word in every registry and version. RAC0218 is from iDRAC.
 _SESSION_LIMIT_MESSAGE_IDS: Final = ("SessionLimitExceeded", "CreateLimitReachedForResource", "RAC0218")
@@ -236,9 +243,9 @@ class RedfishHttp:
             sessions = f"{service.rstrip('/')}/Sessions"
         session_error: BmcError | None = None
         if sessions or not readable:
-            login = _LoginBody(UserName=username, Password=password)
-            answer = await self._request("POST", sessions or SESSIONS_PATH, login, {})
-            if self._store_session_if_granted(answer):
+            login = self._request_session(sessions or SESSIONS_PATH, _LoginBody(UserName=username, Password=password))
+            answer = await finish_despite_cancel(login, CANCELLED_LOGIN_TIMEOUT, f"log in to {self._target.node}'s BMC")
+            if "X-Auth-Token" in self._auth_headers:
                 return True
             # A service that accepts the login but returns no token (DMTF's mock-up) needs the password each time.
             # One that wants Basic authentication even for its root gives 401 before it has looked at this request.
@@ -332,12 +339,11 @@ class RedfishHttp:
             context = await self._tls_contexts.get(
                 self._target.verify_tls, self.message_prefix, old=self._target.tls == "legacy"
             )
-            transport = httpx.AsyncHTTPTransport(
-                verify=context,
-                uds=self._tunnel_socket_path or None,
-                limits=httpx.Limits(
-                    max_connections=1, max_keepalive_connections=1, keepalive_expiry=KEEP_ALIVE_SECONDS
-                ),
+            transport = ReusingTransport(
+                context,
+                max_connections=1,
+                keep_alive_seconds=KEEP_ALIVE_SECONDS,
+                tunnel_socket=self._tunnel_socket_path or None,
                 socket_options=[(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(TCP_ACK_TIMEOUT * 1000))]
                 if hasattr(socket, "TCP_USER_TIMEOUT") and not self._tunnel_socket_path
                 else [],
@@ -517,8 +523,8 @@ class RedfishHttp:
     def _redirect_path(self, response: RedfishResponse, method: str, path: str) -> str:
         """Return the path that a redirect points to.
 
-        Raise `BmcError` if it leads to another host, or redirects a write by more than a trailing slash (iLOs redirect
-        for that slash).
+        Raise `BmcError` if it leads to another host, or redirects a write by more than a trailing slash (iLOs and older
+        Supermicro boards redirect for that slash).
         """
         place = response.header("location")
         url = asked = httpx.URL(self._url_of(path))
@@ -528,8 +534,9 @@ class RedfishHttp:
             place = ""
         port = url.port or (HTTPS_PORT if url.scheme == "https" else HTTP_PORT)
         is_here = (url.scheme, port) == (self.scheme, self.port) and is_same_host(url.host, self.host)
-        only_adds_slash = response.status in (307, 308) and url.path.rstrip("/") == asked.path.rstrip("/")
-        if not (method == "GET" or only_adds_slash) or not place or not is_here:
+        differs_by_slash = url.path != asked.path and url.path.rstrip("/") == asked.path.rstrip("/")
+        may_follow = method == "GET" or (response.status in _REDIRECTS_OF_WRITES and differs_by_slash)
+        if not may_follow or not place or not is_here:
             raise BmcError("rejected", f"{self.message_prefix}: it redirects to {clean_line(place, 120) or 'nowhere'}")
         return url.raw_path.decode()
 
@@ -554,16 +561,18 @@ class RedfishHttp:
 
     # --- session -----------------------------------------------------------------------------------------------
 
-    def _store_session_if_granted(self, response: RedfishResponse) -> bool:
+    async def _request_session(self, path: str, login: _LoginBody) -> RedfishResponse:
+        """Send the login, and use its session if the BMC grants one."""
+        response = await self._request("POST", path, login, {})
         token = response.header("x-auth-token")
         if response.status not in (200, 201, 202) or not token:
-            return False
+            return response
         self._auth_headers = {"X-Auth-Token": token}
         self._session = RedfishSession(
             token, parse.local_path(response.header("location")) or parse.link_at(response.body)
         )
         self._shared_sessions.add(self._target, self._session)
-        return True
+        return response
 
     def _login_error(self, response: RedfishResponse) -> BmcError:
         ids, explanation = parse.extended_info(response.body)

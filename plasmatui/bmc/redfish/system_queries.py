@@ -67,9 +67,10 @@ async def find_system(http: RedfishHttp, wanted: str) -> str:
             body = await read_optional(http, path)
             if wanted.lower() in {parse.text_at(body, name).lower() for name in _SYSTEM_NAME_PROPERTIES}:
                 return path
-    there = clean_line(", ".join(ids), 300) or "none"
+    there = clean_line(", ".join(f'"{each}"' for each in ids), 300)
+    known = f"its systems have the ids {there}" if len(ids) > 1 else f"its only system has the id {there}"
     asked = f"no system {clean_line(wanted, 60)}" if wanted else "not one system; name one of them as `system`"
-    message = f"{http.message_prefix}: {asked}: there are {there}"
+    message = f"{http.message_prefix}: {asked}: {known if ids else 'it lists none'}"
     raise BmcError("rejected", message) if wanted or not ids else SeveralSystemsError(message, tuple(ids))
 
 

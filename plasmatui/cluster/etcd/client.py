@@ -19,7 +19,7 @@ from typing import Any, Final, TypeAlias
 import httpx
 
 from plasmatui.base import sent_commands
-from plasmatui.base.shared_tasks import await_without_cancelling
+from plasmatui.base.http_transport import ReusingTransport
 from plasmatui.base.tls import exception_chain, verifying_context
 from plasmatui.cluster.certificate import peer_certificate_expiry as certificate_end
 from plasmatui.cluster.endpoint import ServiceEndpoint, ServiceRoute
@@ -36,8 +36,10 @@ STREAM_IDLE_TIMEOUT: Final = 60.0
 """Seconds without a message after which a watch ends."""
 TUNNEL_EXTRA_SECONDS: Final = 3.0
 """Further seconds for a request through SSH, which may first have to log in."""
-KEEP_ALIVE_PAUSE_SECONDS: Final = WRITE_TIMEOUT + 5.0
-"""Seconds after which every earlier connection has ended, if none is used again: httpx keeps an idle one for 5."""
+MAX_CONNECTIONS: Final = 100
+KEEP_ALIVE_SECONDS: Final = 5.0
+KEEP_ALIVE_PAUSE_SECONDS: Final = WRITE_TIMEOUT + KEEP_ALIVE_SECONDS
+"""Seconds after which every earlier connection has ended, if none is used again."""
 MAX_BODY_BYTES: Final = 16 * 1024 * 1024
 _READ_ONLY_PATHS: Final = frozenset(
     {"kv/range", "cluster/member/list", "maintenance/status", "lease/timetolive", "lease/leases", "auth/authenticate"}
@@ -110,7 +112,6 @@ class EtcdClient:
         self.node_by_endpoint: dict[str, str] = {}
         self._token = ""
         self._is_token_suspect = False
-        self._send_tasks: set[asyncio.Task[httpx.Response]] = set()
         secure = any(endpoint.startswith("https") for endpoint in self.endpoints)
         self._tls_verification = tls or (secure and verifying_context())
         self._pools: dict[tuple[str | None, bool], httpx.AsyncClient] = {}
@@ -122,9 +123,6 @@ class EtcdClient:
         await self.close()
 
     async def close(self) -> None:
-        for task in self._send_tasks:
-            task.cancel()
-        await asyncio.gather(*self._send_tasks, return_exceptions=True)
         for pool in list(self._pools.values()):
             await pool.aclose()
 
@@ -309,7 +307,7 @@ class EtcdClient:
             routed = httpx.URL(url, host=route.address)
             request = pool.build_request(method, routed, json=body, headers=dict(headers or {}), timeout=http_timeout)
             async with asyncio.timeout(None if timeout_seconds is None else timeout_seconds + delay) as deadline:
-                return await self._send_shielded(pool, request, member_url), deadline.when()
+                return await self._send_trying_each_name(pool, request, member_url), deadline.when()
 
         try:
             if endpoint is None:
@@ -334,42 +332,14 @@ class EtcdClient:
 
     def _pool_for(self, tunnel: str | None, *, keep_alive: bool) -> httpx.AsyncClient:
         if (tunnel, keep_alive) not in self._pools:
-            limits = httpx.Limits(max_connections=100, max_keepalive_connections=20 if keep_alive else 0)
-            transport = httpx.AsyncHTTPTransport(
-                verify=self._tls_verification, trust_env=False, limits=limits, uds=tunnel
+            transport = ReusingTransport(
+                self._tls_verification,
+                max_connections=MAX_CONNECTIONS,
+                keep_alive_seconds=KEEP_ALIVE_SECONDS if keep_alive else 0,
+                tunnel_socket=tunnel,
             )
             self._pools[tunnel, keep_alive] = httpx.AsyncClient(trust_env=False, transport=transport)
         return self._pools[tunnel, keep_alive]
-
-    async def _send_shielded(self, pool: httpx.AsyncClient, request: httpx.Request, member_url: str) -> httpx.Response:
-        """Send a request so that a cancel does not stop it halfway.
-
-        httpx would leave its new connection open and silent, and while one like that exists, etcd does not end on
-        SIGTERM (seen with 3.5.16).
-        """
-        is_wanted = True
-
-        async def send() -> httpx.Response:
-            answer = await self._send_trying_each_name(pool, request, member_url)
-            if not is_wanted:
-                await answer.aclose()
-            return answer
-
-        def forget(task: asyncio.Task[httpx.Response]) -> None:
-            self._send_tasks.discard(task)
-            if not task.cancelled():
-                task.exception()  # nobody may be left to ask for it
-
-        sending = asyncio.create_task(send(), name=f"request to {member_url}")
-        self._send_tasks.add(sending)
-        sending.add_done_callback(forget)
-        try:
-            return await await_without_cancelling(sending)
-        except asyncio.CancelledError:
-            is_wanted = False
-            if sending.done() and not sending.cancelled() and sending.exception() is None:
-                await sending.result().aclose()
-            raise
 
     async def _send_trying_each_name(
         self, pool: httpx.AsyncClient, request: httpx.Request, member_url: str

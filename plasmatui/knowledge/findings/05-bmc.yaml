@@ -49,7 +49,7 @@ findings:
       The login works or is not needed, but the driver cannot continue: there is no Redfish service, there are several
       systems, or there is no common cipher suite.
     example:
-      - 'node04: BMC 10.0.10.54:443: not one system; name one of them as `system`: there are blade1, blade2'
+      - 'node04: BMC 10.0.10.54:443: not one system; name one of them as `system`: its systems have the ids "blade1", "blade2"'
 
   - id: bmc-old-tls
     title: BMC's TLS too old

@@ -6,15 +6,14 @@ import asyncio
 
 import pytest
 
+from plasmatui.base.http_transport import TraceHook
 from plasmatui.cluster import connect_limiter
 from plasmatui.cluster.connect_limiter import MAX_CONCURRENT_CONNECTS, ConnectLimiter
 
 BEGIN, END = "connection.connect_tcp.started", "connection.start_tls.complete"
 
 
-async def begun(
-    gate: ConnectLimiter, count: int
-) -> tuple[list[connect_limiter.HttpcoreTraceHook], list[asyncio.Task[None]]]:
+async def begun(gate: ConnectLimiter, count: int) -> tuple[list[TraceHook], list[asyncio.Task[None]]]:
     traces = [gate.make_trace_hook() for _ in range(count)]
     tasks = [asyncio.create_task(trace(BEGIN, {})) for trace in traces]  # type: ignore[arg-type]
     await asyncio.sleep(0)

@@ -271,12 +271,14 @@ async def test_several_systems_need_a_name(stub: Stub, make: Make) -> None:
         "SerialNumber": "SN7",
         "Actions": stub.system["Actions"],
     }
-    with pytest.raises(BmcError, match="name one of them as `system`: there are 1, blade2") as caught:
+    with pytest.raises(
+        BmcError, match='name one of them as `system`: its systems have the ids "1", "blade2"'
+    ) as caught:
         await make().connect()
     assert caught.value.id == "rejected"
     for name in ("blade2", "web-2", "ab-12", "SN7"):
         assert await make(system=name).power() is Power.ON
-    with pytest.raises(BmcError, match="no system blade3: there are 1, blade2"):
+    with pytest.raises(BmcError, match='no system blade3: its systems have the ids "1", "blade2"'):
         await make(system="blade3").connect()
 
 
@@ -397,3 +399,8 @@ async def test_dpu_is_not_taken_for_a_host_that_cannot_be_read(stub, make, statu
         await bmc.power()
     stub.handlers.clear()
     assert await bmc.power() is Power.ON
+
+
+async def test_wrong_system_names_the_id_of_the_only_one(make: Make) -> None:
+    with pytest.raises(BmcError, match='no system X: its only system has the id "1"'):
+        await make(system="X").power()

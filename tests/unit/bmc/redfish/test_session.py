@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from pathlib import Path
 
 import pytest
@@ -321,3 +322,37 @@ async def test_machines_with_other_logins_share_none(stub: Stub, make: Make) -> 
     await make(sessions=sessions).power()
     with pytest.raises(BmcError, match="refuses user guest"):
         await make(sessions=sessions, username="guest").power()
+
+
+@pytest.mark.parametrize("stray", [b"{}", b"\r\n"])
+async def test_body_of_a_204_is_not_taken_for_the_next_answer(stub: Stub, make: Make, stray: bytes) -> None:
+    stub.on("POST", RESET, Reply(204, raw=stray))
+    bmc = make()
+    for _ in range(2):
+        await bmc.request_power_action(PowerAction.ON)
+    assert await bmc.power() is Power.OFF
+    assert len(stub.seen("POST", RESET)) == 2
+
+
+@pytest.mark.parametrize(
+    ("status", "location", "is_followed"),
+    [
+        (301, f"{RESET}/", True),
+        (308, f"{RESET}/", True),
+        (302, f"{RESET}/", False),
+        (303, f"{RESET}/", False),
+        (301, RESET, False),
+        (301, f"{RESET}2", False),
+        (301, f"https://127.0.0.1:1{RESET}/", False),
+    ],
+)
+async def test_write_follows_only_a_redirect_for_its_slash(
+    stub: Stub, make: Make, status: int, location: str, is_followed: bool
+) -> None:
+    stub.on("POST", RESET, Reply(status, headers={"Location": location}))
+    stub.on("POST", f"{RESET}/", Reply(204))
+    refusal = contextlib.nullcontext() if is_followed else pytest.raises(BmcError, match="it redirects to")
+    with refusal:
+        await make().request_power_action(PowerAction.ON)
+    writes = [each.path for each in stub.seen("POST") if each.path.startswith(RESET)]
+    assert writes == [RESET, f"{RESET}/"][: 1 + is_followed]

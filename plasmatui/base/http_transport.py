@@ -1,0 +1,187 @@
+"""An httpx transport that reuses a connection only after a complete exchange.
+
+httpcore's own pool does not survive `Task.cancel`. Depending on the moment, the connection stays busy for ever (issue
+961 of httpcore), or its socket stays open, which keeps etcd from stopping. So each connection has a pool of its own
+here, which is thrown away unless its answer was read to the end.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from typing import Any, Final
+
+import httpx
+
+from plasmatui.base.shared_tasks import await_without_cancelling
+
+TraceHook = Callable[[str, Mapping[str, Any]], Awaitable[None]]
+"""httpcore's `trace` extension: it is awaited with the name and the details of each step of a request."""
+
+_CONNECTED_EVENTS: Final = ("connection.connect_tcp.complete", "connection.connect_unix_socket.complete")
+
+_STATUSES_WITHOUT_BODY: Final = (204, 304)
+"""OpenBMC sends a body with these anyway (`preparePayload` of bmcweb). It would be read as the next answer."""
+
+
+class ReusingTransport(httpx.AsyncBaseTransport):
+    """Sends each request once, over an idle connection or a new one.
+
+    Args:
+        max_connections: further requests wait, for at most their `pool` timeout.
+        keep_alive_seconds: how long an idle connection may be reused; 0: not at all.
+        tunnel_socket: a Unix socket that leads to the server.
+    """
+
+    def __init__(
+        self,
+        verify: ssl.SSLContext | bool,
+        *,
+        max_connections: int,
+        keep_alive_seconds: float,
+        tunnel_socket: str | None = None,
+        socket_options: Sequence[tuple[int, int, int]] = (),
+    ) -> None:
+        limits = httpx.Limits(max_connections=1, keepalive_expiry=None)
+        self._make_pool: Callable[[], httpx.AsyncHTTPTransport] = lambda: httpx.AsyncHTTPTransport(
+            verify=verify, trust_env=False, limits=limits, uds=tunnel_socket, socket_options=socket_options
+        )
+        self._keep_alive_seconds = keep_alive_seconds
+        self._slots = asyncio.Semaphore(max_connections)
+        self._connections: list[_Connection] = []
+        self._send_tasks: set[asyncio.Task[httpx.Response]] = set()
+
+    async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+        await self._close_expired_connections()
+        await self._acquire_slot(request)
+        connection = self._take_connection(request.url)
+        try:
+            response = await await_without_cancelling(self._start_sending(connection, request))
+        except BaseException:
+            await self._release(connection, is_reusable=False)
+            raise
+
+        async def on_close(is_complete: bool) -> None:
+            is_reusable = is_complete and response.status_code not in _STATUSES_WITHOUT_BODY
+            await self._release(connection, is_reusable=is_reusable)
+
+        assert isinstance(response.stream, httpx.AsyncByteStream)
+        response.stream = _ResponseBody(response.stream, on_close)
+        return response
+
+    async def aclose(self) -> None:
+        while self._connections:
+            await self._connections.pop().close()
+        for task in self._send_tasks:
+            task.cancel()
+        await asyncio.gather(*self._send_tasks, return_exceptions=True)
+
+    def _start_sending(self, connection: _Connection, request: httpx.Request) -> asyncio.Task[httpx.Response]:
+        """Send in a task that is not cancelled, but fails when its connection is closed.
+
+        A cancel would make anyio 4.13 lose the socket that it is connecting.
+        """
+
+        def forget(task: asyncio.Task[httpx.Response]) -> None:
+            self._send_tasks.discard(task)
+            if not task.cancelled():
+                task.exception()  # nobody may be left to ask for it
+
+        task = asyncio.create_task(connection.send(request), name=f"request to {request.url.host}")
+        self._send_tasks.add(task)
+        task.add_done_callback(forget)
+        return task
+
+    async def _close_expired_connections(self) -> None:
+        oldest = time.monotonic() - self._keep_alive_seconds
+        while expired := [each for each in self._connections if each.is_idle and each.last_used_at < oldest]:
+            await self._discard(expired[0])
+
+    async def _acquire_slot(self, request: httpx.Request) -> None:
+        try:
+            async with asyncio.timeout(request.extensions.get("timeout", {}).get("pool")):
+                await self._slots.acquire()
+        except TimeoutError:
+            raise httpx.PoolTimeout("all connections are busy") from None
+
+    def _take_connection(self, url: httpx.URL) -> _Connection:
+        origin = url.scheme, url.netloc
+        connection = next((each for each in self._connections if each.is_idle and each.origin == origin), None)
+        if connection is None:
+            connection = _Connection(origin, self._make_pool())
+            self._connections.append(connection)
+        connection.is_idle = False
+        return connection
+
+    async def _release(self, connection: _Connection, *, is_reusable: bool) -> None:
+        self._slots.release()
+        if is_reusable and self._keep_alive_seconds and connection in self._connections:
+            connection.is_idle, connection.last_used_at = True, time.monotonic()
+        else:
+            await self._discard(connection)
+
+    async def _discard(self, connection: _Connection) -> None:
+        if connection in self._connections:
+            self._connections.remove(connection)
+        await connection.close()
+
+
+class _Connection:
+    """A pool of httpcore with one connection. It connects again if the server has closed that."""
+
+    def __init__(self, origin: tuple[str, bytes], pool: httpx.AsyncHTTPTransport) -> None:
+        self.origin = origin
+        self.is_idle = False
+        self.last_used_at = 0.0
+        self._pool = pool
+        self._socket_stream: Any = None
+        self._is_closed = False
+
+    async def send(self, request: httpx.Request) -> httpx.Response:
+        extensions = request.extensions
+        callers_hook: TraceHook | None = extensions.get("trace")
+
+        async def on_event(name: str, details: Mapping[str, Any]) -> None:
+            if name in _CONNECTED_EVENTS:
+                self._socket_stream = details["return_value"]
+            if self._is_closed:
+                await self.close()
+                raise httpx.CloseError("the request was cancelled")
+            if callers_hook is not None:
+                await callers_hook(name, details)
+
+        request.extensions = {**extensions, "trace": on_event}
+        try:
+            return await self._pool.handle_async_request(request)
+        finally:
+            request.extensions = extensions
+
+    async def close(self) -> None:
+        """Close the socket itself, since the pool does not know it before the end of the TLS handshake."""
+        self._is_closed = True
+        if self._socket_stream is not None:
+            await self._socket_stream.aclose()
+
+
+class _ResponseBody(httpx.AsyncByteStream):
+    """A body that tells `on_close` whether it was read to its end."""
+
+    def __init__(self, body: httpx.AsyncByteStream, on_close: Callable[[bool], Awaitable[None]]) -> None:
+        self._body = body
+        self._on_close = on_close
+        self._has_reached_end = False
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        async for chunk in self._body:
+            yield chunk
+        self._has_reached_end = True
+
+    async def aclose(self) -> None:
+        is_complete = False
+        try:
+            await self._body.aclose()
+            is_complete = self._has_reached_end
+        finally:
+            await self._on_close(is_complete)
