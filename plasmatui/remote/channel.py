@@ -12,6 +12,7 @@ from typing import Final
 
 import asyncssh
 
+from plasmatui.base.shared_tasks import discard_if_cancelled
 from plasmatui.model.command import CommandError
 from plasmatui.text import clean_line
 
@@ -35,6 +36,30 @@ class LiveInput:
     restarts_timeout: bool = False
 
 
+async def start_session(
+    connection: asyncssh.SSHClientConnection, session: asyncssh.SSHClientSession[bytes], command: str
+) -> None:
+    """Run `command` on a new channel. The caller must close `session` if it has got its channel, even after a cancel.
+
+    A channel that the server opens after a cancel is closed unused. asyncssh would leave it open, and sshd allows ten.
+    """
+    is_wanted = True
+
+    def choose_session() -> asyncssh.SSHClientSession[bytes]:
+        return session if is_wanted else _UnwantedSession()
+
+    opening = connection.create_session(choose_session, command, encoding=None)
+    try:
+        await discard_if_cancelled(opening, lambda _: None, "open ssh channel")
+    finally:
+        is_wanted = False
+
+
+class _UnwantedSession(asyncssh.SSHClientSession[bytes]):
+    def connection_made(self, chan: asyncssh.SSHClientChannel[bytes]) -> None:
+        chan.close()
+
+
 class RunningProgram(asyncssh.SSHClientSession[bytes]):
     """A running program. Receives bytes by callback, which is twelve times cheaper than asyncssh's streams."""
 
@@ -45,6 +70,7 @@ class RunningProgram(asyncssh.SSHClientSession[bytes]):
         self._tail: deque[bytes] = deque()
         self._tail_bytes = 0
         self._exit_status: int | None = None
+        self._has_ended = asyncio.Event()
         self._writable = asyncio.Event()
         self._writable.set()
         self._finished: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -63,12 +89,17 @@ class RunningProgram(asyncssh.SSHClientSession[bytes]):
             if not self._finished.done():
                 self._finished.set_exception(error)
 
+    def eof_received(self) -> bool:
+        """Keep the input open: a program that has closed its output may still read."""
+        return True
+
     def exit_status_received(self, status: int) -> None:
         self._exit_status = status
+        self._has_ended.set()
 
     def exit_signal_received(self, name: str, core_dumped: bool, msg: str, lang: str) -> None:
         number = getattr(signal, f"SIG{name}", signal.SIGKILL)
-        self._exit_status = -int(number)
+        self.exit_status_received(-int(number))
 
     def pause_writing(self) -> None:
         self._writable.clear()
@@ -77,6 +108,7 @@ class RunningProgram(asyncssh.SSHClientSession[bytes]):
         self._writable.set()
 
     def connection_lost(self, exc: Exception | None) -> None:
+        self._has_ended.set()
         self._writable.set()
         if self._finished.done():
             return
@@ -101,6 +133,13 @@ class RunningProgram(asyncssh.SSHClientSession[bytes]):
         await asyncio.shield(self._finished)
         assert self._exit_status is not None
         return self._exit_status
+
+    async def ends_within(self, seconds: float) -> bool:
+        """Whether the server reports the program's end, or closes its channel, in that time."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._has_ended.wait()
+        return self._has_ended.is_set()
 
     def output_tail(self) -> bytes:
         return b"".join(self._tail)[-TAIL_BYTES:]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import re
 import socket
 
 import asyncssh
@@ -13,6 +14,10 @@ from plasmatui.remote.login_shell import CommandNotRunError
 from plasmatui.text import clean_line
 
 _CHECK_SSHD_HINT = "Check that sshd runs there and can be reached"
+
+_NO_COMMON_ALGORITHM_RE = re.compile(r"No matching (.+) algorithm found, sent .* and received (.*)")
+"""asyncssh's message, which begins with the long list of our own algorithms."""
+_PSEUDO_ALGORITHM_PREFIXES = ("ext-info-", "kex-strict-")
 
 MAX_BANNER_CHARACTERS = 300
 """How much of a banner's end is quoted. A legal notice comes first, and what the user must do comes last."""
@@ -139,7 +144,35 @@ def explain_connect_error(error: Exception, where: str, login: str, timeout: flo
     if isinstance(error, OSError):
         why = ConnectFailure.SILENT if "timed out" in detail else ConnectFailure.UNREACHABLE
         return _make_connect_error(where, error.strerror or detail, why, _CHECK_SSHD_HINT)
+    if lack := why_no_common_algorithm(error):
+        remedy = "Allow one more in its sshd_config. An obsolete one works if your ssh_config lists it"
+        return _make_connect_error(where, lack, ConnectFailure.PROTOCOL, remedy)
+    if isinstance(error, UnicodeDecodeError) or detail == "Version too long":
+        text = "its version line is not ASCII of at most 255 characters, which plasmatui needs"
+        return _make_connect_error(where, text, ConnectFailure.PROTOCOL, "Change VersionAddendum in its sshd_config")
     return _make_connect_error(where, detail, ConnectFailure.PROTOCOL, _CHECK_SSHD_HINT)
+
+
+def why_no_common_algorithm(error: Exception) -> str:
+    """If `error` means that we share no algorithm of some kind with the server, name what it offers. Else return ""."""
+    found = _NO_COMMON_ALGORITHM_RE.match(error.reason) if isinstance(error, asyncssh.KeyExchangeFailed) else None
+    if found is None:
+        return ""
+    offered = ", ".join(name for name in found[2].split(",") if not name.startswith(_PSEUDO_ALGORITHM_PREFIXES))
+    return f"it shares no {found[1]} algorithm with plasmatui: it offers only {clean_line(offered, 200)}"
+
+
+def explain_obsolete_host_key(where: str, algorithm: str) -> ConnectError:
+    remedy = f"Give it an Ed25519 key, or set `HostKeyAlgorithms +{algorithm}` for it in your ssh_config"
+    text = f"its host key needs the obsolete algorithm {algorithm}"
+    return _make_connect_error(where, text, ConnectFailure.PROTOCOL, remedy)
+
+
+def explain_keys_not_asked_for(where: str, user: str) -> ConnectError:
+    """Return the error for a server that wants something other than a key, such as a password or a second factor."""
+    remedy = "Check PubkeyAuthentication and AuthenticationMethods in its sshd_config"
+    text = f"a key alone is not accepted for user {user}, and plasmatui sends no password"
+    return _make_connect_error(where, text, ConnectFailure.DENIED, remedy, lasting=True)
 
 
 def explain_proxy_failure(where: str, output: str) -> ConnectError:

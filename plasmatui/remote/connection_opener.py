@@ -24,13 +24,15 @@ from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.paths import agents
-from plasmatui.remote import host_key_settings, login_keys
+from plasmatui.remote import handshake, host_key_settings, login_keys
 from plasmatui.remote.channel import CLOSE_TIMEOUT
 from plasmatui.remote.connection_errors import (
     AgentGoneError,
     ConnectError,
     ConnectFailure,
     explain_connect_error,
+    explain_keys_not_asked_for,
+    explain_obsolete_host_key,
     explain_proxy_failure,
     explain_unfinished_login,
 )
@@ -154,7 +156,9 @@ class ConnectionOpener:
             if target.settings.problem:
                 note = f"the settings of ssh were not used: {target.settings.problem}"
             elif await self._can_openssh_log_in(target, error):
-                note = f"`ssh {target.config_host}` can log in, but plasmatui cannot: {_DIFFERENCES_FROM_SSH_HINT}"
+                note = f"`ssh {target.config_host}` can log in, but plasmatui cannot"
+                if error.why is ConnectFailure.DENIED:
+                    note += f": {_DIFFERENCES_FROM_SSH_HINT}"
             else:
                 raise
             raise ConnectError(error.id, f"{error.message} ({note})", error.why, lasting=error.lasting) from error
@@ -293,16 +297,14 @@ class ConnectionOpener:
             raise failure
         return await self._open_via_jump(target, via, may_retry=False)  # the master connection may just have broken
 
-    async def _fetch_host_key(self, target: SshTarget) -> asyncssh.SSHKey:
-        # A server has several keys. asyncssh would ask for the RSA key, which is not the one that a login meets.
-        algorithms = tuple(HostKeyChecker(target, KnownKeysOnly(), ()).algorithms)
+    async def _fetch_host_key(self, target: SshTarget, algorithms: Sequence[str] = ()) -> asyncssh.SSHKey:
+        """Return the host key that a login would meet, or else one for `algorithms`. A server has several."""
+        options = _algorithm_options(target, algorithms or HostKeyChecker(target, KnownKeysOnly(), ()).algorithms)
         transport, _ = await self._open_transport(target)
         try:
             async with asyncio.timeout(self._connect_timeout):
-                key = await asyncssh.get_server_host_key(
-                    target.address, target.port, config=None, sock=transport.sock, server_host_key_algs=algorithms
-                )
-        except (asyncssh.Error, OSError, TimeoutError) as error:
+                key = await handshake.fetch_host_key(transport.sock, options)
+        except (asyncssh.Error, OSError, TimeoutError, ValueError) as error:
             raise explain_connect_error(error, str(target), "", self._connect_timeout) from error
         finally:
             transport.close()
@@ -310,11 +312,23 @@ class ConnectionOpener:
             raise CommandError("ssh-refused", f"ssh to {target}: it shows no host key")
         return key
 
+    async def _require_current_host_key_type(self, target: SshTarget, checker: HostKeyChecker) -> None:
+        """Raise `ConnectError` if the server answers to an obsolete host key algorithm, and not to the offered ones."""
+        obsolete = [name for name in handshake.LEGACY_HOST_KEY_ALGORITHMS if name not in checker.algorithms]
+        try:
+            key = await self._fetch_host_key(target, obsolete)
+        except CommandError:
+            return
+        with contextlib.suppress(CommandError):
+            await self._fetch_host_key(target)
+            return
+        raise explain_obsolete_host_key(str(target), key.get_algorithm())
+
     async def _log_in(
         self, target: SshTarget, checker: HostKeyChecker, transport: Transport
     ) -> tuple[asyncssh.SSHClientConnection, asyncssh.SSHKey]:
         checker.on_connection_lost = transport.kill_proxy
-        options = _algorithm_options(target, checker)
+        options = _algorithm_options(target, checker.algorithms)
         agent = login_keys.agent_of(target)
         try:
             async with asyncio.timeout(self._connect_timeout), login_keys.open_login_keys(target, agent) as keys:
@@ -322,28 +336,29 @@ class ConnectionOpener:
                     target.address,
                     target.port,
                     sock=transport.sock,
-                    config=None,  # the target has all that ssh's settings say
                     client_factory=lambda: checker,
                     username=target.user,
                     client_keys=keys or None,
-                    agent_path=None,
                     known_hosts=checker.known_hosts,
                     host_key_alias=checker.known_hosts_name,
-                    x509_trusted_certs=None,
                     preferred_auth="publickey",
                     keepalive_interval=KEEPALIVE,
                     keepalive_count_max=3,
+                    **handshake.COMMON_OPTIONS,
                     **options,
                 )
         except (asyncssh.Error, OSError, TimeoutError, ValueError) as error:
             if is_host_key_error(error):
                 raise checker.refusal_error() from error
-            ended = isinstance(error, ConnectionError | asyncssh.ConnectionLost | asyncssh.KeyExchangeFailed)
-            if ended and checker.may_lack_common_algorithm:
-                text = "sshd ended the connection; it may have no key of a type that HostKeyAlgorithms allows"
-                raise ConnectError("ssh-refused", f"ssh to {target}: {text}", ConnectFailure.DROPPED) from error
+            if checker.was_dropped_in_key_exchange(error):
+                if checker.may_lack_common_algorithm:
+                    text = "sshd ended the connection; it may have no key of a type that HostKeyAlgorithms allows"
+                    raise ConnectError("ssh-refused", f"ssh to {target}: {text}", ConnectFailure.DROPPED) from error
+                await self._require_current_host_key_type(target, checker)
+            if isinstance(error, asyncssh.PermissionDenied) and not checker.has_offered_all_keys:
+                raise explain_keys_not_asked_for(str(target), target.user) from error
             waits_for_agent = agent is not None and agent.is_waiting
-            if isinstance(error, TimeoutError) and (waits_for_agent or checker.has_seen_host_key):
+            if isinstance(error, TimeoutError) and (waits_for_agent or checker.presented_key is not None):
                 raise explain_unfinished_login(
                     str(target), self._connect_timeout, checker.banner, waits_for_agent=waits_for_agent
                 ) from error
@@ -366,7 +381,7 @@ class ConnectionOpener:
         It is tried only for errors where the two clients may differ, and is cached and rate-limited.
         """
         if (
-            error.why not in (ConnectFailure.DENIED, ConnectFailure.UNKNOWN_KEY, ConnectFailure.PROTOCOL)
+            error.why not in (ConnectFailure.DENIED, ConnectFailure.UNKNOWN_KEY)
             or target.role is TargetRole.INSTALLER
             or target.exclusive_key
             or not target.settings.user  # ssh was not asked for its settings, because there are none
@@ -450,7 +465,7 @@ class ConnectionOpener:
         return checker
 
 
-def _algorithm_options(target: SshTarget, checker: HostKeyChecker) -> dict[str, Any]:
+def _algorithm_options(target: SshTarget, host_key_algorithms: Sequence[str]) -> dict[str, Any]:
     """Return the asyncssh options that restrict the algorithms to those allowed by ssh_config.
 
     Raise `ConnectError` if none of one kind is supported.
@@ -463,7 +478,7 @@ def _algorithm_options(target: SshTarget, checker: HostKeyChecker) -> dict[str, 
     ):
         if allowed:
             options[option] = keyword, [name for name in allowed if name.encode() in supported]
-    options["server_host_key_algs"] = "HostKeyAlgorithms", checker.algorithms
+    options["server_host_key_algs"] = "HostKeyAlgorithms", list(host_key_algorithms)
     for keyword, names in options.values():
         if not names:
             text = f"ssh to {target}: plasmatui has none of the algorithms that {keyword} allows"

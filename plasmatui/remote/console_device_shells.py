@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Callable
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -13,8 +14,10 @@ from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.remote import login_keys
-from plasmatui.remote.connection_errors import explain_connect_error
+from plasmatui.remote.connection_errors import explain_connect_error, why_no_common_algorithm
+from plasmatui.remote.handshake import COMMON_OPTIONS, HandshakeObserver
 from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts
+from plasmatui.remote.target import SshTarget, TargetRole
 from plasmatui.text import clean_line
 
 CONNECT_TIMEOUT: Final = 30.0
@@ -26,6 +29,7 @@ _LEGACY_ALGORITHMS: Final = {
     "kex_algs": "+diffie-hellman-group-exchange-sha1,diffie-hellman-group1-sha1",
     "encryption_algs": "+aes256-cbc,aes192-cbc,aes128-cbc,3des-cbc",
     "mac_algs": "+hmac-sha1-96,hmac-md5",
+    "server_host_key_algs": "+ssh-dss",
 }
 """Algorithms that asyncssh supports but does not offer by default, because they are no longer secure."""
 
@@ -49,16 +53,16 @@ class DeviceLogin:
         return f"{self.user}@{self.address}{'' if self.port == DEFAULT_SSH_PORT else f':{self.port}'}"
 
 
-class _HostKeyValidator(asyncssh.SSHClient):
+class _HostKeyValidator(HandshakeObserver):
     """Checks a host key that is not among the known ones."""
 
     def __init__(self, wanted: str | bool) -> None:
-        self.presented_fingerprint = ""
+        super().__init__()
         self._expected_host_key = wanted
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
-        self.presented_fingerprint = key.get_fingerprint("sha256")
-        return self._expected_host_key is False or self._expected_host_key == self.presented_fingerprint
+        self.presented_key = key
+        return self._expected_host_key is False or self._expected_host_key == key.get_fingerprint("sha256")
 
 
 class RemoteShell(asyncssh.SSHClientSession[bytes]):
@@ -71,6 +75,10 @@ class RemoteShell(asyncssh.SSHClientSession[bytes]):
 
     def data_received(self, data: bytes, datatype: asyncssh.DataType) -> None:
         self._on_data(data)
+
+    def eof_received(self) -> bool:
+        """Keep the input open, as ssh does. asyncssh would close it, and fail at the next key."""
+        return True
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._on_end(f"was closed by the other side{f' ({clean_line(str(exc), 200)})' if exc else ''}")
@@ -101,58 +109,62 @@ async def open_shell(
     if login.host_key is True:
         port = None if login.port == DEFAULT_SSH_PORT else login.port
         known = KnownHosts(default_known_hosts(ssh)).read().match(login.address, "", port)
-    more: dict[str, Any] = dict(_LEGACY_ALGORITHMS) if login.allows_legacy_algorithms else {}
-    if password:
-        more |= {"password": password, "client_keys": None, "preferred_auth": "password,keyboard-interactive"}
-    elif ssh.key:
-        more["client_keys"] = _client_key_files(ssh)
     shell = RemoteShell(on_data, on_end)
     try:
-        shell.connection = await asyncssh.connect(
-            login.address,
-            login.port,
-            config=None,
-            client_factory=lambda: client,
-            username=login.user,
-            known_hosts=known,
-            x509_trusted_certs=None,
-            connect_timeout=CONNECT_TIMEOUT,
-            login_timeout=CONNECT_TIMEOUT,
-            keepalive_interval=KEEPALIVE_INTERVAL,
-            keepalive_count_max=2,
-            **more,
-        )
-        shell.channel, _ = await shell.connection.create_session(
-            lambda: shell, term_type="vt100", term_size=(80, 24), encoding=None
-        )
+        async with asyncio.timeout(CONNECT_TIMEOUT), _credential_options(login, ssh, password) as credentials:
+            shell.connection = await asyncssh.connect(
+                login.address,
+                login.port,
+                client_factory=lambda: client,
+                username=login.user,
+                known_hosts=known,
+                keepalive_interval=KEEPALIVE_INTERVAL,
+                keepalive_count_max=2,
+                **COMMON_OPTIONS,
+                **credentials,
+                **(_LEGACY_ALGORITHMS if login.allows_legacy_algorithms else {}),
+            )
+        async with asyncio.timeout(CONNECT_TIMEOUT):
+            shell.channel, _ = await shell.connection.create_session(
+                lambda: shell, term_type="vt100", term_size=(80, 24), encoding=None
+            )
     except (asyncssh.Error, OSError, TimeoutError, ValueError) as error:
         await shell.close()
         raise _explain_login_error(error, login, client, bool(password)) from error
+    except asyncio.CancelledError:
+        await shell.close()
+        raise
     return shell
 
 
-def _client_key_files(ssh: Ssh) -> list[str]:
-    """Return the inventory's key file, or none if only the agent can sign with that key, as with a passphrase."""
-    file = os.path.expanduser(ssh.key)
-    return [] if login_keys.is_left_to_agent(file) else [file]
+@contextlib.asynccontextmanager
+async def _credential_options(login: DeviceLogin, ssh: Ssh, password: str) -> AsyncIterator[dict[str, Any]]:
+    if password:
+        yield {"password": password, "client_keys": None, "preferred_auth": "password,keyboard-interactive"}
+        return
+    target = SshTarget(login.address, TargetRole.OTHER, login.address, login.port, login.user, ssh.key)
+    async with login_keys.open_login_keys(target, login_keys.agent_of(target)) as keys:
+        yield {"client_keys": keys or None}
 
 
 def _explain_login_error(
     error: Exception, login: DeviceLogin, validator: _HostKeyValidator, by_password: bool
 ) -> CommandError:
-    detail = clean_line(str(error), 300)
-    if isinstance(error, asyncssh.HostKeyNotVerifiable):
+    if isinstance(error, asyncssh.HostKeyNotVerifiable) and validator.presented_key is not None:
         what = "does not match host_key in the inventory" if isinstance(login.host_key, str) else "is unknown"
         return CommandError(
             "ssh-refused",
-            f"its host key {validator.presented_fingerprint} {what}. Compare it with the "
+            f"its host key {validator.presented_key.get_fingerprint('sha256')} {what}. Compare it with the "
             "BMC's web page, then set it as host_key",
         )
-    if isinstance(error, asyncssh.KeyExchangeFailed) and not login.allows_legacy_algorithms:
-        return CommandError(
-            "ssh-refused",
-            f"its SSH is too old. If you trust its network, allow old algorithms with `legacy: true` ({detail})",
-        )
+    allow_old = "If you trust its network, allow old algorithms with `legacy: true`"
+    if isinstance(error, asyncssh.KeyExchangeFailed):
+        lack = why_no_common_algorithm(error) or clean_line(str(error), 300)
+        text = lack if login.allows_legacy_algorithms else f"its SSH is too old. {allow_old} ({lack})"
+        return CommandError("ssh-refused", text)
+    if validator.was_dropped_in_key_exchange(error) and not login.allows_legacy_algorithms:
+        text = f"it ended the connection during the key exchange, so its host key may be too old. {allow_old}"
+        return CommandError("ssh-refused", text)
     if isinstance(error, asyncssh.PermissionDenied) and by_password:
         return CommandError("ssh-refused", f"it refuses the password of {login.user}")
     return explain_connect_error(error, str(login), f"no password, and the key for user {login.user}", CONNECT_TIMEOUT)

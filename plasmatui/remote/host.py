@@ -23,7 +23,7 @@ from plasmatui.base.routing import source_ipv4_towards
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
 from plasmatui.model.facts import BOOT_ID
 from plasmatui.remote import file_copy_commands
-from plasmatui.remote.channel import LiveInput, OutputCallback, OutputCollector, RunningProgram
+from plasmatui.remote.channel import LiveInput, OutputCallback, OutputCollector, RunningProgram, start_session
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.connection_opener import ConnectionOpener, ConnectionRoute, is_connection_broken
 from plasmatui.remote.fence import STALE_TOKEN_MESSAGE, STALE_TOKEN_STATUS, wrap_in_fence
@@ -72,6 +72,9 @@ _KILL_SCRIPT: Final = (
 The mark comes in two parts, or the script would find itself: sudo copies the arguments into `SUDO_COMMAND`."""
 _KILL_CHECKS: Final = 15  # attempts of 0.2 s for each of the two signals
 _KILL_TIMEOUT: Final = 10.0
+_EXIT_STATUS_TIMEOUTS: Final = (0.5, 1.0, 1.0)
+"""Seconds to wait for the program's exit status after each search for it. A search finds nothing while the login shell
+is still starting."""
 
 
 class Host:
@@ -482,14 +485,14 @@ class Host:
         try:
             for pause in _SESSION_RETRY_DELAYS:
                 try:
-                    await connection.connection.create_session(lambda: running, command, encoding=None)
+                    await start_session(connection.connection, running, command)
                     return
                 except asyncssh.ChannelOpenError:
                     if running.channel is not None or connection.connection.is_closed():
                         raise
                     connection.end_background_programs()
                     await asyncio.sleep(pause)  # the server may still count ended sessions
-            await connection.connection.create_session(lambda: running, command, encoding=None)
+            await start_session(connection.connection, running, command)
         except (asyncssh.Error, OSError) as error:
             why = f"ssh to {self._target}: {clean_line(str(error), 200)}"
             if running.channel is None:
@@ -505,19 +508,25 @@ class Host:
 
         Return a phrase for error messages that says whether they are known to have ended.
         """
+        if running.channel is None:
+            return "it had not started there"
         running.terminate()
-        killer = RunningProgram(str(self._target), lambda data, error: None)
         name, _, value = mark.partition("=")
-        argv = [*prefix, "sh", "-c", _KILL_SCRIPT, "sh", f"{name}=", value, str(_KILL_CHECKS)]
+        command = quote_for_login_shell([*prefix, "sh", "-c", _KILL_SCRIPT, "sh", f"{name}=", value, str(_KILL_CHECKS)])
+        killers: list[RunningProgram] = []
         try:
             async with asyncio.timeout(_KILL_TIMEOUT):
-                await self._start_session(connection, killer, quote_for_login_shell(argv))
-                if await killer.wait_for_exit() == 0:
-                    return "it was ended there"
+                for pause in _EXIT_STATUS_TIMEOUTS:
+                    killers.append(RunningProgram(str(self._target), lambda data, error: None))
+                    await self._start_session(connection, killers[-1], command)
+                    if await killers[-1].wait_for_exit() != 0:
+                        break
+                    if await running.ends_within(pause):
+                        return "it was ended there"
         except (CommandError, asyncssh.Error, OSError):  # TimeoutError is an OSError
             pass
         finally:
-            await asyncio.gather(killer.close(), running.close())
+            await asyncio.gather(*(program.close() for program in (*killers, running)))
         return "the program was asked to end, but may still be running there"
 
     async def _kill_despite_cancel(

@@ -10,6 +10,7 @@ import asyncssh
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.remote.connection_errors import MAX_BANNER_CHARACTERS, ConnectError, ConnectFailure
 from plasmatui.remote.fingerprints import Fingerprint
+from plasmatui.remote.handshake import LEGACY_HOST_KEY_ALGORITHMS, HandshakeObserver
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, KnownKeysOnly, PinnedKeys
 from plasmatui.remote.host_key_settings import PresentedHostKey, why_forbidden
 from plasmatui.remote.target import SshTarget, TargetRole
@@ -26,9 +27,6 @@ _SIGNATURE_ALGORITHMS: Final = (
 """Signature algorithms with their key types (RFC 8709, 5656, 8332), best first."""
 
 _ASYNCSSH_VALIDATE_METHOD: Final = "validate_server_host_key"
-
-_LEGACY_ALGORITHMS: Final = ("ssh-rsa",)
-"""Obsolete signature algorithms, which are offered only if `HostKeyAlgorithms` lists them."""
 
 _ACCEPT_NEW_HINT: Final = "`ssh: {host_keys: accept-new}` in the inventory must allow a login without that check"
 _EMPTY_CA_AND_REVOKED_LISTS: Final = ((),) * 6
@@ -50,7 +48,7 @@ def algorithms_to_offer(known: Collection[str]) -> list[str]:
     return [name for name, _ in sorted(_SIGNATURE_ALGORITHMS, key=lambda pair: pair[1] not in known)]
 
 
-class HostKeyChecker(asyncssh.SSHClient):
+class HostKeyChecker(HandshakeObserver):
     """Checks the host key of one connection.
 
     Attributes:
@@ -72,6 +70,7 @@ class HostKeyChecker(asyncssh.SSHClient):
         keys: Sequence[asyncssh.SSHKey],
         others: Sequence[Any] = _EMPTY_CA_AND_REVOKED_LISTS,
     ) -> None:
+        super().__init__()
         self.known_hosts = (keys, *others)
         self.known_hosts_name = target.address
         self.keys_known_for_ip: Sequence[asyncssh.SSHKey] = ()
@@ -82,13 +81,12 @@ class HostKeyChecker(asyncssh.SSHClient):
         self.banner = ""
         self._target = target
         self._trust = trust
-        self._presented_key: asyncssh.SSHKey | None = None
         self._why_forbidden = self._certificate_problem = ""
         self._accepted_key: asyncssh.SSHKey | None = None
         pinned = {pin.algorithm for pin in trust.fingerprints} if isinstance(trust, PinnedKeys) else set()
         plain = algorithms_to_offer(pinned | {key.get_algorithm() for key in keys})
         allowed = target.settings.host_key_rules.algorithms
-        plain += [name for name in _LEGACY_ALGORITHMS if name in allowed]
+        plain += [name for name in LEGACY_HOST_KEY_ALGORITHMS if name in allowed]
         signed = [f"{name}-cert-v01@openssh.com" for name in plain] if others[0] else []
         self.algorithms = [name for name in (*signed, *plain) if not allowed or name in allowed]
 
@@ -98,6 +96,7 @@ class HostKeyChecker(asyncssh.SSHClient):
         The hooked method is not stable API (2.25 added an argument), so `accepted_key` also works if the hook is never
         called.
         """
+        super().connection_made(conn)
         check = getattr(conn, _ASYNCSSH_VALIDATE_METHOD, None)
 
         def validate(blob: bytes, *more: object, **named: object) -> asyncssh.SSHKey:
@@ -108,10 +107,6 @@ class HostKeyChecker(asyncssh.SSHClient):
 
     def auth_banner_received(self, msg: str, lang: str) -> None:
         self.banner = f"{self.banner}\n{msg}"[-MAX_BANNER_CHARACTERS:]
-
-    @property
-    def has_seen_host_key(self) -> bool:
-        return self._presented_key is not None
 
     def connection_lost(self, exc: Exception | None) -> None:
         # asyncssh has one exception for this and for a closed socket.
@@ -124,7 +119,7 @@ class HostKeyChecker(asyncssh.SSHClient):
             return self._accepted_key
         key, rules = conn.get_server_host_key(), self._target.settings.host_key_rules
         assert key is not None
-        self._presented_key, self._why_forbidden = key, why_forbidden(PresentedHostKey(key.public_data), rules)
+        self.presented_key, self._why_forbidden = key, why_forbidden(PresentedHostKey(key.public_data), rules)
         if rules.revoked_key_files and key not in self.known_hosts[0] and self.known_hosts[1]:
             self._why_forbidden = (
                 "has a certificate that this version of asyncssh does not let us check (RevokedHostKeys)"
@@ -139,15 +134,16 @@ class HostKeyChecker(asyncssh.SSHClient):
 
         That is the case if the server presented no key, and `HostKeyAlgorithms` excludes some usual ones.
         """
-        return self._presented_key is None and not set(self.algorithms) >= set(algorithms_to_offer(()))
+        return self.presented_key is None and not set(self.algorithms) >= set(algorithms_to_offer(()))
 
     def _validate(self, blob: bytes, check: Callable[[], object]) -> asyncssh.SSHKey:
         try:
             presented = PresentedHostKey(blob)
         except ValueError as error:
-            raise asyncssh.HostKeyNotVerifiable(str(error)) from None
+            self._why_forbidden = f"cannot be read by plasmatui: {clean_line(str(error), 120)}"
+            raise asyncssh.HostKeyNotVerifiable(self._why_forbidden) from None
         key, rules = presented.key, self._target.settings.host_key_rules
-        self._presented_key, self._why_forbidden = key, why_forbidden(presented, rules)
+        self.presented_key, self._why_forbidden = key, why_forbidden(presented, rules)
         if key in self.known_hosts[2] or presented.authority in self.known_hosts[2]:
             self._why_forbidden = "is revoked in known_hosts. Give the machine a new key"
         rivals = [each for each in self.keys_known_for_ip if each.algorithm == key.algorithm]
@@ -178,14 +174,14 @@ class HostKeyChecker(asyncssh.SSHClient):
 
         It is accepted if it is pinned, or is the first key under `AcceptNew`. This method is called by asyncssh.
         """
-        self._presented_key = key
+        self.presented_key = key
         if isinstance(self._trust, PinnedKeys):
             return key.get_fingerprint() in {pin.sha256 for pin in self._trust.fingerprints}
         return isinstance(self._trust, AcceptNew) and not self.known_hosts[0]
 
     def refusal_error(self) -> ConnectError:
         """Return the error that explains why the host key was refused, and how to verify it."""
-        where = f"ssh to {self._target}: its host key {_describe_key(self._presented_key)}"
+        where = f"ssh to {self._target}: its host key {_describe_key(self.presented_key)}"
         if self._why_forbidden:
             return ConnectError(
                 "ssh-refused", f"{where}{self._why_forbidden}", ConnectFailure.UNKNOWN_KEY, lasting=True

@@ -17,6 +17,7 @@ import asyncssh
 
 from plasmatui.base.files import change_stamp_of
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
+from plasmatui.remote.known_hosts import KnownKeys
 from plasmatui.remote.ssh_config import LOOKUP_TIMEOUT, HostKeyRules, expand_path
 from plasmatui.remote.target import SshTarget
 from plasmatui.text import clean_line, decode, last_lines
@@ -102,7 +103,7 @@ async def run_known_hosts_command(target: SshTarget, key: asyncssh.SSHKey | None
         raise ConnectError(
             "ssh-refused", f"ssh to {target}: KnownHostsCommand failed: {problem}", ConnectFailure.UNKNOWN_KEY
         )
-    known = asyncssh.SSHKnownHosts()
+    known = KnownKeys()
     for line in decode(done.stdout).splitlines():
         try:
             known.load(line)

@@ -38,10 +38,15 @@ def removal_command(files: Sequence[Path], hosts: Sequence[str], port: int | Non
     return ""
 
 
-class _KnownKeys(asyncssh.SSHKnownHosts):
-    """Also finds a host under its name in lower case, which is how ssh(1) writes and hashes it."""
+class KnownKeys(asyncssh.SSHKnownHosts):
+    """Lines of known_hosts, read as ssh(1) does."""
+
+    def load(self, known_hosts: str) -> None:
+        """Add lines. asyncssh would skip a key whose comment is not ASCII, even a revoked one."""
+        super().load(known_hosts.encode("ascii", "backslashreplace").decode())
 
     def match(self, host: str, addr: str, port: int | None) -> Any:
+        """Also find a host under its name in lower case, which is how ssh writes and hashes it."""
         found = super().match(host, addr, port)
         if host == host.lower():
             return found
@@ -70,7 +75,7 @@ class KnownHosts:
         """
         stamp = tuple(change_stamp_of(path) for path in self._files)
         if self._file_stamps != stamp:
-            keys = _KnownKeys()
+            keys = KnownKeys()
             skipped: list[str] = []
             for path in (path for path, seen in zip(self._files, stamp, strict=True) if seen is not None):
                 try:

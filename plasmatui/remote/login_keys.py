@@ -92,12 +92,6 @@ def has_key_file(target: SshTarget) -> bool:
     return any(each.private_key for each in _identity_files_of(target))
 
 
-def is_left_to_agent(file: str) -> bool:
-    """Whether the key `file` cannot sign by itself, and an SSH agent runs that may hold the key."""
-    own = _load_identity_file(file)
-    return own.private_key is None and bool(own.public_blob) and agents.answers(os.environ.get(agents.VARIABLE, ""))
-
-
 def check_inventory_key(target: SshTarget) -> None:
     """Raise `ConnectError` if the key that the inventory names cannot be used, not even through an agent."""
     own = _identity_files_of(target)[0] if target.key else None
@@ -156,6 +150,8 @@ def _keys_in_offer_order(target: SshTarget, agent_keys: dict[bytes, asyncssh.SSH
     unique: dict[bytes, asyncssh.SSHKeyPair] = {}
     for pair in (*pairs, *files.values()):
         unique.setdefault(pair.public_data, pair)
+    for pair in unique.values():  # asyncssh tries one algorithm for each key; ssh chooses this one for RSA
+        pair.sig_algorithms = sorted(pair.sig_algorithms, key=lambda name: name != b"rsa-sha2-512")
     return list(unique.values())
 
 

@@ -14,7 +14,7 @@ import asyncssh
 from plasmatui.base.quoting import quote_for_login_shell
 from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError, CommandStream
-from plasmatui.remote.channel import CLOSE_TIMEOUT
+from plasmatui.remote.channel import CLOSE_TIMEOUT, start_session
 from plasmatui.remote.connection_opener import CONNECT_LIMIT, ConnectionOpener
 from plasmatui.remote.target import other_host_target
 from plasmatui.text import clean_line, decode
@@ -68,12 +68,14 @@ class HostCommands:
         connection = await self._connections.connection(self.name)
         stream = _SshCommandStream(self.name)
         try:
-            channel, _ = await connection.create_session(lambda: stream, quote_for_login_shell(argv), encoding=None)
+            await start_session(connection, stream, quote_for_login_shell(argv))
+        except asyncio.CancelledError:
+            await stream.close()
+            raise
         except (asyncssh.Error, OSError) as error:
             raise CommandError(
                 "ssh-lost", f"ssh to {self.name}: {clean_line(str(error), 200)}; the connection is opened again"
             ) from error
-        stream.channel = channel
         return stream
 
 

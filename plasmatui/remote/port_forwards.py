@@ -17,6 +17,7 @@ from typing import Final, TypeAlias
 
 import asyncssh
 
+from plasmatui.base.shared_tasks import discard_if_cancelled
 from plasmatui.model.command import CommandError
 from plasmatui.remote.hosts import Hosts
 from plasmatui.remote.target import SshTarget
@@ -40,7 +41,9 @@ async def connect_from_node(hosts: Hosts, node: str, address: str, port: int) ->
     connection = await hosts.system(node).connection()
     try:
         async with asyncio.timeout(_OPEN_TIMEOUT):
-            opened: tuple[_Reader, _Writer] = await connection.open_connection(address, port)
+            opened: tuple[_Reader, _Writer] = await discard_if_cancelled(
+                connection.open_connection(address, port), lambda late: late[1].close(), f"connect from {node}"
+            )
     except asyncssh.ChannelOpenError as error:
         if error.code == asyncssh.OPEN_ADMINISTRATIVELY_PROHIBITED:
             raise OSError("the node's firewall blocks this host, and its sshd does not forward ports") from None

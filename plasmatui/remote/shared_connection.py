@@ -10,7 +10,7 @@ from typing import Final
 import asyncssh
 
 from plasmatui.model.command import CommandError
-from plasmatui.remote.channel import CLOSE_TIMEOUT, RunningProgram
+from plasmatui.remote.channel import CLOSE_TIMEOUT, RunningProgram, start_session
 from plasmatui.remote.connection_opener import AuthenticatedConnection
 
 CHANNEL_WAIT_TIMEOUT: Final = 60.0
@@ -67,8 +67,9 @@ class SharedConnection:
         self._background_programs.add(running)
         try:
             with contextlib.suppress(asyncssh.Error, OSError):
-                channel, _ = await self.connection.create_session(lambda: running, command, encoding=None)
-                channel.write(first_input)
+                await start_session(self.connection, running, command)
+                assert running.channel is not None
+                running.channel.write(first_input)
                 await running.wait_for_exit()
         finally:
             self._background_programs.discard(running)

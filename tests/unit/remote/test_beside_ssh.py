@@ -10,8 +10,10 @@ import subprocess
 import pytest
 
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.remote import connection_opener
+from plasmatui.remote.console_device_shells import DeviceLogin, open_shell
 from plasmatui.remote.hosts import Hosts
 from tests.unit.remote.opensshd import SSHD, OpenSshd
 
@@ -23,10 +25,16 @@ lock() { ssh-keygen -q -p -a 1 -P '' -N secret -f $1; }
 sign() { ssh-keygen -q -s ca -I test -n "$(id -un)" $1.pub; }
 certify() { ssh-keygen -q -s ca -I test -h -z 7 "$@" host_key.pub; }
 crowd() { for n in 1 2 3 4 5 6; do key other$n; ssh-add -q other$n; done; }
+sshd() { printf '%s\\n' "$@" >>more_config; }
+host_key() { rm host_key; key host_key $1 $2; echo "* $(cat host_key.pub)" >known; }
 by_ca() { echo "@cert-authority * $(cat ca.pub)" >known; }
 """
 KEY, ONLY = "IdentityFile HERE/user_key", "IdentitiesOnly yes"
 REVOKED = f"{KEY}\nRevokedHostKeys HERE/revoked"
+STALE_FILES = (
+    "key old; sign old; key new; mkdir ~/.ssh; : >~/.ssh/id_rsa; "
+    "cp new ~/.ssh/id_ed25519; cp old-cert.pub ~/.ssh/id_ed25519-cert.pub"
+)
 CERTIFIED = "certify -n 127.0.0.1; by_ca"
 
 LOGINS = {
@@ -60,6 +68,28 @@ LOGINS = {
     ),
     "another key is revoked": ("ssh-keygen -k -f revoked ca.pub", REVOKED),
     "one cipher": ("", f"{KEY}\nCiphers aes128-ctr\nMACs hmac-sha2-512"),
+    "banner in Latin-1": (r"printf 'f\374r Befugte' >banner; sshd \"Banner $PWD/banner\"", KEY),
+    "known key with a comment that is not ASCII": ("sed -i 's/$/ root@büro/' known", KEY),
+    "RSA only with SHA-512": (
+        "key own rsa 2048; cp own.pub authorized_keys; sshd 'PubkeyAcceptedAlgorithms rsa-sha2-512'",
+        "IdentityFile HERE/own",
+    ),
+    "RSA only with SHA-512, from the agent": (
+        "key own rsa 2048; ssh-add own; cp own.pub authorized_keys; sshd 'PubkeyAcceptedAlgorithms rsa-sha2-512'",
+        "",
+    ),
+    "DSA host key that the settings allow": (
+        "host_key dsa; sshd 'HostKeyAlgorithms ssh-dss'",
+        f"{KEY}\nHostKeyAlgorithms +ssh-dss",
+    ),
+    "two keys are needed": (
+        "key own; cat own.pub >>authorized_keys; sshd 'AuthenticationMethods publickey,publickey'",
+        f"{KEY}\nIdentityFile HERE/own",
+    ),
+    "stale files in ~/.ssh, and a KnownHostsCommand that is given the key": (
+        f"{STALE_FILES}; rm known; printf '#!/bin/sh\\n[ $2 = NONE ] || echo \"$@\"' >lookup; chmod +x lookup",
+        f"{KEY}\nKnownHostsCommand HERE/lookup %H %t %K",
+    ),
 }
 REFUSALS = {
     "revoked key": ("cp host_key.pub revoked", REVOKED, "is revoked in"),
@@ -81,12 +111,34 @@ REFUSALS = {
     "forbidden signature": (CERTIFIED, f"{KEY}\nCASignatureAlgorithms rsa-sha2-512", "CASignatureAlgorithms"),
     "forbidden type of key": ("", f"{KEY}\nHostKeyAlgorithms ecdsa-sha2-nistp256", "HostKeyAlgorithms"),
     "short RSA key": (
-        "rm host_key; key host_key rsa 1024; echo \"* $(cat host_key.pub)\" >known",
+        "host_key rsa 1024",
         f"{KEY}\nRequiredRSASize 2048",
         "RequiredRSASize",
     ),
-    "only a key that is not accepted": ("ssh-add user_key; key own", f"IdentityFile HERE/own\n{ONLY}", "not accepted"),
+    "only a key that is not accepted": ("ssh-add user_key; key own", f"IdentityFile HERE/own\n{ONLY}", "Add the"),
+    "revoked key with a comment that is not ASCII": (
+        'echo "@revoked * $(cat host_key.pub) büro" >>known',
+        KEY,
+        "is revoked in known_hosts",
+    ),
+    "obsolete cipher": ("sshd 'Ciphers aes128-cbc'", KEY, "it offers only aes128-cbc"),
+    "obsolete host key": ("host_key rsa 2048; sshd 'HostKeyAlgorithms ssh-rsa'", KEY, "HostKeyAlgorithms +ssh-rsa"),
+    "a key and a password": (
+        "sshd 'PasswordAuthentication yes' 'AuthenticationMethods publickey,password'",
+        KEY,
+        "a key alone is not accepted",
+    ),
+    "only passwords": ("sshd 'PasswordAuthentication yes' 'PubkeyAuthentication no'", KEY, "a key alone"),
 }  # fmt: skip
+ONLY_SSH_LOGS_IN = {
+    "key exchange that needs liboqs": (
+        "sshd 'KexAlgorithms sntrup761x25519-sha512@openssh.com'",
+        "no key exchange algorithm with plasmatui: it offers only sntrup761x25519-sha512@openssh.com. Allow",
+    ),
+    "version that is not ASCII": ("sshd 'VersionAddendum Büro'", "VersionAddendum"),
+    "long version": (f"sshd 'VersionAddendum {'x' * 240}'", "VersionAddendum"),
+    "host certificate in Latin-1": (r"certify -I $(printf 'f\374r'); by_ca", "cannot be read by plasmatui"),
+}
 
 
 class Lab:
@@ -95,6 +147,7 @@ class Lab:
     def __init__(self, directory):
         self.directory = directory
         options = [f"TrustedUserCAKeys {directory}/ca.pub", f"HostCertificate {directory}/host_key-cert.pub"]
+        options += [f"Include {directory}/more_config"]
         self.server = OpenSshd(directory, [*options, "KexAlgorithms curve25519-sha256"])
         self.processes, self.hosts = [], None
 
@@ -105,6 +158,8 @@ class Lab:
         return done.returncode == 0, done.stderr
 
     async def start(self, script, settings, before="", ssh=""):
+        if "ssh-dss" in script and not (await self.shell("ssh -Q key | grep ssh-dss"))[0]:
+            pytest.skip("OpenSSH 10 has no DSA")
         config = self.server.prepare()
         (self.directory / "host_key.pub").write_text(f"{self.server.public_key}\n")
         (self.directory / "known").write_text(f"[127.0.0.1]:{self.server.port} {self.server.public_key}\n")
@@ -166,6 +221,54 @@ async def test_where_ssh_refuses_the_engine_does(lab, script, settings, why):
     assert not await lab.ssh_logs_in()
     refusal = await lab.refusal()
     assert (why in refusal, "gets in" in refusal, lab.server.connections) == (True, False, 0), refusal
+
+
+@pytest.mark.parametrize(("script", "why"), ONLY_SSH_LOGS_IN.values(), ids=ONLY_SSH_LOGS_IN)
+async def test_where_only_ssh_logs_in_the_engine_names_the_reason(lab, script, why):
+    await lab.start(script, KEY)
+    refusal = await lab.refusal()
+    assert (await lab.ssh_logs_in(), why in refusal, "GSSAPI" in refusal) == (True, True, False), refusal
+
+
+async def open_console(lab, *, is_legacy=False):
+    login = DeviceLogin("127.0.0.1", lab.server.port, lab.server.user, False, is_legacy)
+    shell = await open_shell(login, Ssh(key=str(lab.server.key_file)), "", lambda _: None, lambda _: None)
+    await shell.close()
+    await shell.connection.wait_closed()
+
+
+async def test_console_opens_despite_a_stale_certificate_and_a_banner_in_latin_1(lab):
+    banner = LOGINS["banner in Latin-1"][0]
+    await lab.start(f"{STALE_FILES}; cp old-cert.pub user_key-cert.pub; {banner}", "")
+    await open_console(lab)
+    assert lab.server.connections == 1
+
+
+async def test_console_with_a_dsa_host_key_opens_only_with_legacy(lab):
+    await lab.start("host_key dsa; sshd 'HostKeyAlgorithms ssh-dss'", "")
+    with pytest.raises(CommandError, match="with `legacy: true`"):
+        await open_console(lab)
+    await open_console(lab, is_legacy=True)
+    assert lab.server.connections == 1
+
+
+async def test_console_with_legacy_is_told_which_algorithm_is_missing(lab):
+    await lab.start(ONLY_SSH_LOGS_IN["key exchange that needs liboqs"][0], "")
+    with pytest.raises(CommandError, match="it offers only sntrup761"):
+        await open_console(lab, is_legacy=True)
+
+
+@pytest.mark.parametrize(("command", "size"), [("cat >$0", 3_000_000), (": >$0", 0)])
+async def test_input_outlives_the_output_of_a_program(lab, command, size):
+    async def chunks():
+        for _ in range(30):
+            yield bytes(100_000)
+
+    await lab.start("", KEY)
+    file = lab.directory / "input"
+    argv = ["sh", "-c", f"exec >/dev/null 2>&1; {command}", str(file)]
+    done = await lab.hosts.system("n1").run_with_streamed_input(argv, chunks(), timeout=60)
+    assert (done.status, file.stat().st_size) == (0, size)
 
 
 @pytest.mark.parametrize("script", ["crowd", "crowd; ssh-add user_key; lock user_key"])
