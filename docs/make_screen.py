@@ -1,6 +1,7 @@
 """Draws the real screen on a simulated rack.
 
 `python docs/make_screen.py docs/screen.svg [KEYS]` has an installation with a fault,
+`python docs/make_screen.py docs/consoles.svg ':mark node[07-10]' 2` its consoles,
 and `python docs/make_screen.py docs/pipeline.svg 4 --update --size 140x30` an update.
 """
 
@@ -13,7 +14,7 @@ import re
 import tempfile
 from pathlib import Path
 
-SIZE = (200, 52)
+SIZE = (120, 40)
 FAULTS = {"node09": "kernel-missing", "node05": "supply-failed"}
 KEYS = ("end", "left", "left", "left")
 SAMPLES = 18
@@ -62,7 +63,8 @@ async def draw(keys: tuple[str, ...], size: tuple[int, int], theme: str, ascii_o
                         break
                 await pilot.pause(0.5)
                 for key in keys:
-                    await pilot.press(key)
+                    await pilot.press(*((*key, "enter") if key.startswith(":") else (key,)))
+                    await pilot.pause(1.0)
                 await pilot.pause(1.5)
                 svg = app.export_screenshot(title="plasmatui", simplify=True)
         finally:
