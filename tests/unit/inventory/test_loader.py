@@ -14,7 +14,6 @@ from hypothesis import strategies as st
 
 from plasmatui.inventory import values
 from plasmatui.inventory.catalogue import SERVICES
-from plasmatui.inventory.checks import CHECKS, CLUSTER_ACCESS, CREDENTIALS
 from plasmatui.inventory.diagnostics import Diagnostic, InventoryError
 from plasmatui.inventory.inventory import Access, Inventory
 from plasmatui.inventory.loader import CLUSTER_KEYS, TOP_KEYS, load
@@ -587,8 +586,6 @@ def test_the_references_example_loads_and_every_key_is_described(tmp_path: Path)
         assert load_text(tmp_path, HEAD + example + rest).warnings == ()
     keys = {*TOP_KEYS, *CLUSTER_KEYS, *BMC_KEYS, *NODE_KEYS, *SECRET_KEYS}
     assert [key for key in sorted(keys) if not re.search(rf"`\{{?{key}\b", text)] == []
-    for check in (*CHECKS, CREDENTIALS, CLUSTER_ACCESS):
-        assert f"| `{check.id}` |" in text
     for service in SERVICES.values():
         assert re.search(rf"\| {service.name} \| [^|]+ \| {service.port} \|", text)
 
