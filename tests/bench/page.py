@@ -1,7 +1,8 @@
 """Run the benches of the page `performance`, and write their rows anew: `python -m tests.bench.page [BENCH ...]`.
 
 The page is written after each bench. The rows of benches that were not chosen, or that failed, stay as they are. Each
-bench waits for a quiet machine, has its peers from its own run, and names its version and the load at its start.
+bench waits for a quiet machine, has its peers from its own run, and names the load at its start. Rows of another
+version than the page's name that version too.
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ from tests.bench.__main__ import BENCHES, cancel_on_signals
 from tests.bench.report import Figure, Report
 
 PAGE = Path(__file__).parents[2] / "docs/reference/performance.md"
-HEAD = "| Bench (version, load) | Measured | plasmatui | Beside it | Ratio |\n|---|---|---|---|---|\n"
+HEAD = "| Bench (load) | Measured | plasmatui | Beside it | Ratio |\n|---|---|---|---|---|\n"
+HEADLINES_HEAD = "| What | plasmatui | Beside it |\n|---|---|---|\n"
 COCKPIT = "cockpit of 1000 nodes"
 QUIET = 0.5
 """The load average, for each core, below which a bench may begin. The bench before it leaves a higher one."""
@@ -38,17 +40,17 @@ ROWS = {
     },
     "command": {
         "power status, 64 BMCs, engine running": "`power status`, 64 BMCs, engine running",
-        "power status, 64 BMCs, no engine yet": "no engine: CPU",
-        "nodes, 64 nodes": "`nodes` there, engine running",
+        "power status, 64 BMCs, no engine yet": "`power status`, 64 BMCs, no engine: CPU",
+        "nodes, 64 nodes": "`nodes`, 64 BMCs, engine running",
         "power status, 1000 BMCs, engine running": "`power status`, 1000 BMCs, engine running",
-        "power status, 1000 BMCs, no engine yet": "no engine: CPU",
+        "power status, 1000 BMCs, no engine yet": "`power status`, 1000 BMCs, no engine: CPU",
     },
     "ssh-set": {
         "ssh SET true, new logins": "`ssh SET true`, 64 new logins to sshd",
-        "ssh SET true, again": "the same again",
+        "ssh SET true, again": "`ssh SET true`, 64 open connections",
     },
     "run": {"run of echo: CPU per node": "`run` of `echo`: CPU per node"},
-    "systemd": {"under systemd, run of echo: CPU per node": "the same as a service"},
+    "systemd": {"under systemd, run of echo: CPU per node": "`run` of `echo`, engine as a service: CPU per node"},
     "help": {
         "--help, CPU": "`--help`: CPU",
         "completion among 1000 nodes, CPU": "complete one of 1000 names: CPU",
@@ -66,14 +68,14 @@ ROWS = {
         f"{COCKPIT}, 200 boot at once: key to paint p99": "200 boot: key to paint, 99th percentile",
     },
     "unattended": {
-        "watching 1000 nodes: engine": "1000 nodes on, and watched: engine's CPU",
+        "watching 1000 nodes: engine": "1000 monitored nodes: engine's CPU",
         "watching 1000 nodes: engine's memory": "memory",
     },
     "idle": {
         "50 idle nodes: engine's CPU": "50 healthy nodes with the screen open: engine's CPU",
         "50 idle nodes: screen's CPU": "the screen's CPU",
         "50 idle nodes: output of the grid": "sent to the terminal",
-        "50 idle nodes: output of the table": "the same with the table",
+        "50 idle nodes: output of the table": "sent to the terminal, with the table instead of the grid",
     },
     "live": {
         "probe: slowest detection": "a unit's failure or repair on the real node shows, slowest of 6",
@@ -87,28 +89,28 @@ ROWS = {
     },
     "typing": {
         "echo in the command: p50": "echo of a key in `console`, over TCP",
-        "echo in the pane: p50": "the same on the screen",
+        "echo in the pane: p50": "echo of a key in the TUI, over TCP",
     },
     "tcp": {"16 TCP consoles: CPU per MB": "16 TCP consoles at full rate: CPU per MB"},
     "sol": {"6 SOL consoles, 3 % loss: CPU per MB": "6 SOL consoles, 3 % packet loss: CPU per MB"},
     "consoles": {
-        "64 consoles at 11.5 kB/s, 3 % loss: engine's CPU": "64 of them, with no line lost: engine's CPU",
+        "64 consoles at 11.5 kB/s, 3 % loss: engine's CPU": "64 SOL consoles, with no line lost: engine's CPU",
     },
     "replay": {
         "replay of 1 M lines, 100 machines": "a million log lines of 100 machines",
         "replay of 1 M lines, 100 machines: memory": "memory",
-        "replay of 1 M lines, 100 machines: CPU of a second run": "the same files again: CPU",
+        "replay of 1 M lines, 100 machines: CPU of a second run": "a second `replay` of these files: CPU",
     },
     "replay-console": {"replay of 1 M console lines: CPU": "a million console lines: CPU"},
     "kubernetes": {"CPU of one poll, 1000 nodes and 1900 pods": "poll 1000 nodes and 1900 pods: CPU"},
     "updates": {
         "update of 1000 nodes: CPU for each": "update of 1000 nodes without SSH, nix or health checks, per node: CPU",
-        "update of 1000 nodes: written for each": "written",
-        "update of 1000 nodes: sent for each": "sent to a client",
+        "update of 1000 nodes: written for each": "written to disk, per node",
+        "update of 1000 nodes: sent for each": "sent to a client, per node",
     },
     "year": {
         "after 365 days: memory": "a year of such updates, daily, of 100 nodes: memory",
-        "after 365 days: disk": "disk",
+        "after 365 days: disk": "disk space",
         "after 365 days: CPU of start": "the engine's start: CPU",
         "after 365 days: CPU of nodes": "`nodes`: CPU",
     },
@@ -116,6 +118,18 @@ ROWS = {
     "initrds": {"300 MB to 64 clients: CPU time": "`serve` sends 300 MB to each of 64 clients: CPU"},
 }
 """By bench: the name of a figure, and its words on the page."""
+
+HEADLINES = {
+    "`power status`, 64 BMCs, engine running": "`power status` of 64 BMCs, with the engine running",
+    "`power status`, 1000 BMCs, engine running": "`power status` of 1000 BMCs, with the engine running",
+    "`ssh SET true`, 64 new logins to sshd": "a command on 64 nodes, with new logins",
+    "open the screen, engine running: CPU": "CPU time to open the TUI",
+    "at rest: key to paint": "from a key to its redraw, with 1000 nodes",
+    "1000 monitored nodes: engine's CPU": "share of a core to monitor 1000 nodes",
+    "a unit's failure or repair on the real node shows, slowest of 6": "until a failed unit shows",
+    "a million log lines of 100 machines": "`replay` of a million log lines",
+}
+"""The rows that open the page: their words in the table of figures, and their words there."""
 
 SHORTER = {
     "cockpit": partial(cockpit.cockpit, storms=False),
@@ -135,7 +149,7 @@ def rows_of(bench: str, figures: dict[str, Figure], load: float) -> str:
     for name, words in ROWS[bench].items():
         if (figure := figures.get(name)) is None:
             raise ValueError(f"{bench}: not measured: {name}")
-        first = "" if lines else f" `{bench}` ({__version__}, {load:.1f})"
+        first = "" if lines else f" `{bench}` ({load:.1f})"
         peer = "| |"
         if figure.ratio:
             ratio = float(f"{figure.ratio:.2g}")
@@ -144,15 +158,32 @@ def rows_of(bench: str, figures: dict[str, Figure], load: float) -> str:
     return "".join(lines)
 
 
+def split_at_table(page: str, head: str) -> tuple[str, str, str]:
+    """Return the page up to and with a table's head, the table's rows, and the rest."""
+    before, _, rest = page.partition(head)
+    table = re.match(r"(?:\|.*\n)*", rest)[0]
+    return before + head, table, rest.removeprefix(table)
+
+
+def with_headlines(page: str) -> str:
+    """Return the page with its first table copied from the table of figures."""
+    _, figures, _ = split_at_table(page, HEAD)
+    rows = [[cell.strip() for cell in line.split("|")[2:5]] for line in figures.splitlines()]
+    cells = {words: f"{ours} | {peer}".rstrip() for words, ours, peer in rows}
+    before, _, after = split_at_table(page, HEADLINES_HEAD)
+    return before + "".join(f"| {title} | {cells[words]} |\n" for words, title in HEADLINES.items()) + after
+
+
 def with_rows(page: str, bench: str, rows: str) -> str:
     """Return the page with these rows for a bench. The other benches keep theirs."""
-    before, head, rest = page.partition(HEAD)
-    table = re.match(r"(?:\|.*\n)*", rest)[0]
+    before, table, after = split_at_table(page, HEAD)
+    measured = re.search(r"of version (\S+), on \d+ cores with Python [\d.]+\.", before)
+    if measured[1] != __version__:
+        table = re.sub(r"(?m)^(\| `[\w-]+` \([\d.]+)\)", rf"\1; version {measured[1]})", table)
     kept = {found[1]: found[0] for found in re.finditer(r"(?m)^\| `([\w-]+)`.*\n(?:\| \|.*\n)*", table)}
     kept[bench] = rows
-    machine = f"on {os.cpu_count()} cores with Python {platform.python_version()}."
-    before = re.sub(r"on \d+ cores with Python [\d.]+\.", machine, before)
-    return before + head + "".join(kept.get(each, "") for each in ROWS) + rest.removeprefix(table)
+    now = f"of version {__version__}, on {os.cpu_count()} cores with Python {platform.python_version()}."
+    return with_headlines(before.replace(measured[0], now) + "".join(kept.get(each, "") for each in ROWS) + after)
 
 
 async def quiet_load() -> float:

@@ -1,4 +1,7 @@
-"""On request: buildah builds the Containerfile, and runs `serve` with the options that the manual gives to podman."""
+"""On request: buildah builds the Containerfile, and runs `serve` with the options that the manual gives to podman.
+
+Not tested: Podman and Docker, operations against the container, and restarting the unit for HTTPS.
+"""
 
 import asyncio
 import json

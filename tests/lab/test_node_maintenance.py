@@ -1,4 +1,7 @@
-"""`reboot --run` and `--if-needed` with real systemd, sshd and apt."""
+"""`reboot --run` and `--if-needed` with real systemd, sshd and apt.
+
+Not tested: fwupd, unloading a kexec kernel, and real dnf and zypper.
+"""
 
 import shlex
 

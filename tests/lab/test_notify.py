@@ -1,4 +1,7 @@
-"""Parts fail in the real `ipmi_sim` while no client is connected, and the manual's line with curl tells a receiver."""
+"""Parts fail in the real `ipmi_sim` while no client is connected, and the manual's line with curl tells a receiver.
+
+Not tested: the recipes for cron and mail.
+"""
 
 import asyncio
 import os

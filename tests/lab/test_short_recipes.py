@@ -1,4 +1,7 @@
-"""Short recipes of the manual, typed for the real programs."""
+"""Short recipes of the manual, typed for the real programs.
+
+Not tested of the page about BMCs: a browser behind the proxy, and resetting a forgotten password.
+"""
 
 import asyncio
 import re

@@ -1,4 +1,22 @@
-"""Recipes of the manual, typed from their pages on a site that `setup` made. test_repair.py has those with a rescue."""
+"""Recipes of the manual, typed from their pages on a site that `setup` made. test_repair.py has those with a rescue.
+
+No test covers these parts of the pages:
+
+- installation: the proxy of nix's daemon; a whole site without the internet.
+- real-rack: running htop and vnstat, which are only evaluated.
+- without-bmc: Wake-on-LAN, and real machines and plugs.
+- checklist: building the rescue image, and the tests of memory and disks in it.
+- encryption: the two commands after a power cut; changing the passphrase.
+- flake: a boot with srvos, systemd-boot or a bridge; copying `cluster-config.json`.
+- health: scrubs and smartd.
+- security: the recipe for a blocked management host as a whole; separate tests run its steps.
+- secrets: decryption on a node; rekeying; restarting a service for a new secret.
+- update: a real cache or remote builder; the module for the git commit.
+- repair: `fsck`, repairing the Nix store, choosing in a boot menu; a node in the installer; several unreachable nodes.
+- disks: the commands marked untested, restoring a pool's damaged files, `/boot` on md, a RAID controller's rebuild.
+- services: continuing after a failed operation; the `journalctl` lines; running `recover` after a failed health check.
+- restarts: finding out why a node restarts.
+"""
 
 import asyncio
 import os

@@ -1,4 +1,7 @@
-"""The recipes of the second day's page, and a key that leaves the site."""
+"""The recipes of the second day's page, and a key that leaves the site.
+
+Not tested: two real NixOS releases, the timer for git, signed commits, and moving to another host or network.
+"""
 
 import asyncio
 import shlex

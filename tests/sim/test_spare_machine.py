@@ -1,4 +1,7 @@
-"""The page for a spare machine, typed from top to bottom on a site that `setup` made."""
+"""The page for a spare machine, typed from top to bottom on a site that `setup` made.
+
+Its three modules are only evaluated, and the simulator imitates their effects.
+"""
 
 import asyncio
 import os

@@ -1,4 +1,7 @@
-"""The manual's profiles and answer files, filled for a node, and judged by their formats' own programs."""
+"""The manual's profiles and answer files, filled for a node, and judged by their formats' own programs.
+
+Not tested: `coreos-installer download`.
+"""
 
 from __future__ import annotations
 
