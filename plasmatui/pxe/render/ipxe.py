@@ -12,6 +12,7 @@ from collections.abc import Collection, Mapping, Sequence
 from plasmatui.pxe.render.command_line import check_length
 from plasmatui.pxe.render.kernel_arguments import (
     DEFAULT_CONSOLE_ARGUMENTS,
+    has_own_serial_port,
     multi_nic_arguments,
     without_consoles,
 )
@@ -54,6 +55,12 @@ def render_boot_script(
         longest = max(lines, key=lambda line: len(" ".join(line)))
         return _quote_words(*image_parameters(image, added), *multi_nic_arguments(longest))
 
+    # The consoles of an image that only some machines replace are not among its parameters; the others add them.
+    image_consoles = {
+        name: _quote_words(*words)
+        for name, image in images.items()
+        if (words := [word for word in image_parameters(image, usual) if word not in image_parameters(image, added)])
+    }
     return render_template(
         IPXE,
         "boot.ipxe.j2",
@@ -67,6 +74,10 @@ def render_boot_script(
             name: _quote_words(*arguments, *words) for name, words in arguments_by_machine.items() if words != usual
         },
         parameters={name: parameters(name, image) for name, image in images.items()},
+        image_consoles=image_consoles,
+        own_ports={
+            name for name, words in arguments_by_machine.items() if image_consoles and has_own_serial_port(words)
+        },
         pending=frozenset(pending),
         tries=MAX_DOWNLOAD_ATTEMPTS,
     )

@@ -39,7 +39,7 @@ PORTS = {
 }
 
 
-@pytest.mark.parametrize(("node", "port"), PORTS.items())
+@pytest.mark.parametrize(("node", "port"), [each for each in PORTS.items() if each[0] != "plain"])
 def test_kernel_gets_the_port_of_its_node_as_the_only_serial_console(make_inventory, node, port):
     inventory = make_inventory(SITE)
     image = NetbootScript(INIT, ("console=tty0", "console=ttyS0,115200n8", "console=ttyS3,9600", "loglevel=4"))
@@ -68,3 +68,20 @@ def test_generated_system_grub_and_images_use_the_port(make_inventory):
 def test_wrong_port_is_reported_with_its_place(make_inventory, text, expected):
     with pytest.raises(InventoryError, match=rf":7:23: .*serial_port.*{expected}"):
         make_inventory(SITE.replace('"ttyS1,57600"', f'"{text}"'))
+
+
+@pytest.mark.parametrize(
+    ("mac", "serial_consoles"),
+    [
+        ("52:54:00:00:00:01", ["console=ttyS3,9600", "console=ttyS0,115200n8"]),
+        ("52:54:00:00:00:02", ["console=ttyS1,57600n8"]),
+        ("52:54:00:00:00:99", ["console=ttyS3,9600", "console=ttyS0,115200n8"]),
+    ],
+    ids=["usual port", "own port", "unknown machine"],
+)
+def test_port_of_one_node_replaces_the_console_of_an_image_only_for_that_node(make_inventory, mac, serial_consoles):
+    inventory = make_inventory(SITE)
+    image = NetbootScript(INIT, ("console=ttyS3,9600", "loglevel=4"))
+    script = render_boot_script(make_site(inventory), dict.fromkeys(inventory.profiles, image), [])
+    kernel = Machine(script, mac, chosen="profile-plain").run().kernel
+    assert [word for word in kernel if word.startswith("console=ttyS")] == serial_consoles
