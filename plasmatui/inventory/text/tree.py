@@ -13,7 +13,7 @@ from typing import Any
 
 import yaml
 
-from plasmatui.inventory.text.yaml_errors import explain
+from plasmatui.inventory.text.yaml_errors import explain, start_of_unquoted_word
 from plasmatui.text import shown
 
 DEEPEST = 32
@@ -271,6 +271,11 @@ class _TreeBuilder:
 
     def _explain_yaml_error(self, error: yaml.MarkedYAMLError) -> SyntaxProblem:
         mark, context = error.problem_mark, error.context_mark
+        start = start_of_unquoted_word(self.text, error.problem or "", error.context or "", mark)
+        if start is not None:
+            line, column = position(self.text, start)
+            message = f"YAML: found a word that begins with {self.text[start]}; put it in quotes"
+            return SyntaxProblem(line + self.base_line, column, message)
         problem, where = explain(self.text, error.problem or "not readable", error.context or "", mark)
         message = f"YAML: {problem}"
         if where:

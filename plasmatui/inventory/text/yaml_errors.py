@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from plasmatui.text import shown
@@ -12,6 +13,22 @@ _WORDS_BY_CONTEXT = {
     "while scanning a quoted scalar": "in the quoted text",
     "while parsing a quoted scalar": "in the quoted text",
 }
+
+_INDICATOR_ERROR_RE = re.compile(r"cannot start any token|tag handle|an alias|an anchor|a tag|a block scalar")
+"""The errors, or their contexts, that a word such as `*S3cr3t!x` causes."""
+_WORD_WITH_INDICATOR_RE = re.compile(r"(?<![^\s\[{,])[*&!|>][^\s,]*\s?\Z")
+
+
+def start_of_unquoted_word(text: str, problem: str, context: str, mark: Any) -> int | None:
+    """Return the offset of the word that caused an error by beginning with one of `*&!|>`, or None.
+
+    libyaml reports the first character that an alias, anchor, tag or block header cannot have, which may be a secret's.
+    """
+    if mark is None or not _INDICATOR_ERROR_RE.search(f"{problem} {context}"):
+        return None
+    line_start = text.rfind("\n", 0, mark.index) + 1
+    word = _WORD_WITH_INDICATOR_RE.search(text, line_start, mark.index + 1)
+    return None if word is None else word.start()
 
 
 def explain(text: str, problem: str, context: str, mark: Any) -> tuple[str, str]:
@@ -30,8 +47,6 @@ def _describe_mistake(problem: str, before: str, character: str, above: list[str
         if character == "\t":
             return "found a tab, expected spaces"
         return f"found a value that begins with {shown(character)}; put it in quotes"
-    if "expected alphabetic or numeric" in problem:
-        return f"found a word that begins with {shown(before[-1:])}; put it in quotes"
     if "did not find expected key" in problem:
         if before.strip():
             return "found text after the end of a value; put the whole value in quotes"

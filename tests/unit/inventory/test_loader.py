@@ -172,7 +172,16 @@ def test_syntax_errors_of_several_parts_are_told_at_once(tmp_path: Path) -> None
         ("nodes: 1\n\n  a: {unit: 1}", "5:4: error: YAML: found an indented key, but the line above has a value"),
         ("nodes: 1\n  a: {unit: 1}", "4:4: error: YAML: found an indented key, but the line above has a value already"),
         ("nodes:\n  a: {rack: @x}", "4:13: error: YAML: found a value that begins with @; put it in quotes"),
-        ("nodes:\n  *: {unit: 1}", "4:4: error: YAML: found a word that begins with *; put it in quotes"),
+        ("nodes:\n  *: {unit: 1}", "4:3: error: YAML: found a word that begins with *; put it in quotes"),
+        *(
+            (
+                f"nodes:\n  a:\n    rack: {word}",
+                f"5:11: error: YAML: found a word that begins with {word[0]}; put it in",
+            )
+            for word in ("*S3cr3t!x", "&S3cr3t!x", "&S3%zz", "!S3%zz", "!S3cr3t!x", '!S3"c^', "|S3cr3t", ">0a")
+        ),
+        ("nodes:\n  a: {tags: [x,*S3!x]}", "4:16: error: YAML: found a word that begins with *; put it in quotes"),
+        ("nodes:\n  a: {rack: &r @x}", "4:16: error: YAML: found a value that begins with @; put it in quotes"),
         ("nodes:\n  a:{unit: 1}", "; put a space after the colon"),
         ('nodes:\n  a: "x" y', "4:10: error: YAML: found text after the end of a value; put the whole value in quotes"),
     ],
