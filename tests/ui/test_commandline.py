@@ -59,7 +59,33 @@ WRONG = [
     ("theme nothing", "unknown theme 'nothing'"),
     ("power on 'node01", "No closing quotation"),
     ("[/]", "no command '[/]'"),
+    ("unmark nothing01", "no node nothing01"),
+    *(
+        (f"{name} node01", f"{name} takes no arguments, found 'node01'")
+        for name in (
+            "pxe",
+            "events",
+            "problems",
+            "log",
+            "notices",
+            "now",
+            "reload",
+            "freeze",
+            "replication",
+            "quit",
+            "q",
+        )
+    ),
 ]
+
+
+async def test_unmark_clears_the_marks_of_a_set_or_else_all(cockpit) -> None:
+    async with cockpit() as ui:
+        await command(ui, "mark node[02-04]")
+        await command(ui, "unmark node04,node05")
+        assert sorted(ui.main.context.marks) == ["node02", "node03"]
+        await command(ui, "unmark")
+        assert not ui.main.context.marks
 
 
 async def test_what_is_wrong_is_said_and_nothing_done(cockpit) -> None:

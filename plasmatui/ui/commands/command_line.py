@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from plasmatui.base.manual_pages import all_pages, find_page
@@ -42,6 +43,12 @@ if TYPE_CHECKING:
     from plasmatui.ui.screens.parts import MainScreenWithHelpers
 
 
+def _run_without_arguments(name: str, run: Callable[[], object], words: list[str]) -> None:
+    if words:
+        raise ValueError(f"{name} takes no arguments, found {words[0]!r}")
+    run()
+
+
 class CommandLine:
     """Parses, completes and runs commands for one main screen."""
 
@@ -50,29 +57,32 @@ class CommandLine:
         self._context = main.context
         self._commands_with_views = CommandsWithViews(main)
         self._cli_commands = main.context.options.real_commands()
-        self._tui_only_commands: dict[str, Callable[[list[str]], object]] = {
-            "consoles": self._run_consoles_command,
+        without_arguments: dict[str, Callable[[], object]] = {
             "replication": self._run_replication_command,
-            "pxe": lambda words: main.perform_action_by_id("global.boot"),
-            "events": lambda words: main.perform_action_by_id("global.boot"),
+            "pxe": lambda: main.perform_action_by_id("global.boot"),
+            "events": lambda: main.perform_action_by_id("global.boot"),
+            "problems": lambda: main.perform_action_by_id("global.problems"),
+            "log": lambda: main.action_command_log(),
+            "notices": lambda: main.perform_action_by_id("global.notices"),
+            "now": lambda: main.time_travel.go_to_present(),
+            "reload": lambda: main.spawn(main.reload_inventory(), "reload"),
+            "freeze": lambda: main.action_freeze(),
+            "quit": lambda: main.operation_dialogs.confirm_quit(),
+            "q": lambda: main.operation_dialogs.confirm_quit(),
+        }
+        self._tui_only_commands: dict[str, Callable[[list[str]], object]] = {
+            **{name: partial(_run_without_arguments, name, run) for name, run in without_arguments.items()},
+            "consoles": self._run_consoles_command,
             "mark": self._run_mark_command,
-            "unmark": lambda words: require_nodes_view(main).action_unmark(),
+            "unmark": self._run_unmark_command,
             "refresh": self._run_refresh_command,
-            "problems": lambda words: main.perform_action_by_id("global.problems"),
-            "log": lambda words: main.action_command_log(),
-            "notices": lambda words: main.perform_action_by_id("global.notices"),
             "at": self._run_time_travel_command,
-            "now": lambda words: main.time_travel.go_to_present(),
-            "reload": lambda words: main.spawn(main.reload_inventory(), "reload"),
             "edit": self._run_edit_command,
             "filter": self._run_filter_command,
             "notify": self._run_notify_command,
             "zone": self._run_zone_command,
-            "freeze": lambda words: main.action_freeze(),
             "theme": self._run_theme_command,
             "docs": lambda words: main.action_docs(*words),
-            "quit": lambda words: main.operation_dialogs.confirm_quit(),
-            "q": lambda words: main.operation_dialogs.confirm_quit(),
         }
         self._command_names = sorted({*self._tui_only_commands, *self._cli_commands.command_names()})
 
@@ -220,7 +230,7 @@ class CommandLine:
                 return [section.anchor for section in page.sections()[1:]]
             case ["explain"]:
                 return [*FINDINGS, *FAILURES]
-            case ["consoles" | "edit" | "mark" | "refresh", *_]:
+            case ["consoles" | "edit" | "mark" | "unmark" | "refresh", *_]:
                 return nodes
             case ["ops"]:
                 return [*self._cli_commands.completions_after(words, nodes), *operations]
@@ -231,9 +241,7 @@ class CommandLine:
 
     # The screen's own words
 
-    def _run_replication_command(self, words: list[str]) -> None:
-        if words:
-            raise ValueError(f"this command takes no arguments, found {words[0]!r}")
+    def _run_replication_command(self) -> None:
         require_action_enabled(self._context, "health.replication")
         self._main.spawn(self._open_replication_dialog(), "view health")
 
@@ -298,6 +306,11 @@ class CommandLine:
 
     def _run_mark_command(self, words: list[str]) -> None:
         require_nodes_view(self._main).set_marked_nodes(resolve_node_sets(self._context, words))
+
+    def _run_unmark_command(self, words: list[str]) -> None:
+        marks = self._context.marks
+        unmarked = set(resolve_node_sets(self._context, words) if words else marks)
+        require_nodes_view(self._main).set_marked_nodes(tuple(name for name in marks if name not in unmarked))
 
     def _run_refresh_command(self, words: list[str]) -> None:
         if words:
