@@ -115,6 +115,7 @@ class Signal(msgspec.Struct, frozen=True, kw_only=True, gc=False, omit_defaults=
         status: of an HTTP answer. code, text: see `SignalKind`.
         arch: client architecture (RFC 4578 section 2.1), vendor: vendor class, ipxe: whether it identifies as iPXE.
         xid: DHCP transaction id, if the log has it.
+        daemon: the program that a server's start, stop or trouble is about, such as "dnsmasq".
     """
 
     kind: SignalKind
@@ -137,6 +138,7 @@ class Signal(msgspec.Struct, frozen=True, kw_only=True, gc=False, omit_defaults=
     ipxe: bool | None = None
     xid: str = ""
     server: str = ""
+    daemon: str = ""
 
 
 class StageSpan(msgspec.Struct, frozen=True):

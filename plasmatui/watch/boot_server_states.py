@@ -13,6 +13,8 @@ MAX_LINES_PER_FAILURE = 3
 """Most lines kept per failure. A daemon gives the reason first and repeats it when it ends."""
 MAX_GAP_IN_FAILURE_SECONDS = 10.0
 """Longest pause between the lines of one failure. A reason that comes later is that of another start."""
+MAX_STARTUP_SECONDS = 60.0
+"""Longest time from a warning of a daemon that is starting to the line that reports its start."""
 MAX_TROUBLES = 16
 MAX_SERVER_ADDRESSES = 256
 
@@ -45,6 +47,7 @@ class BootServerStates:
         self._stop_signals_by_service: dict[str, list[Signal]] = {}
         self._last_stop_at_by_service: dict[str, float] = {}
         self._troubles: OrderedDict[tuple[str, str, str], Signal] = OrderedDict()  # by service, subject, text
+        self._troubles_before_stop: list[Signal] = []
 
     def record_signal(self, signal: Signal) -> None:
         """Update the state from a signal."""
@@ -70,7 +73,14 @@ class BootServerStates:
                 self._stop_signals_by_service.pop(each, None)
                 if signal.server:
                     self._forget_troubles(each, signal.server)
+            if signal.daemon and not signal.text:  # with a text, a running daemon reports something else
+                self._forget_troubles_of_earlier_runs(signal)
         elif kind is SignalKind.SERVER_DOWN:
+            self._troubles_before_stop = [
+                each
+                for each in self._troubles.values()
+                if each.daemon == signal.daemon or each in self._troubles_before_stop
+            ]
             for each in _services_of(signal):
                 lines = self._stop_signals_by_service.setdefault(each, [])
                 if signal.wall is not None:
@@ -103,6 +113,18 @@ class BootServerStates:
         """Remove problems of one kind that a server had reported."""
         for key in [key for key in self._troubles if key[:2] == (service, subject)]:
             del self._troubles[key]
+
+    def _forget_troubles_of_earlier_runs(self, start: Signal) -> None:
+        """Remove what a daemon had reported before it was stopped, or long before this start.
+
+        Its other troubles are of this run: dhcpd and Kea warn before they report their start, and so may any daemon
+        before systemd does.
+        """
+        for key, trouble in list(self._troubles.items()):
+            age = start.wall - trouble.wall if start.wall is not None and trouble.wall is not None else 0.0
+            is_of_earlier_run = age > MAX_STARTUP_SECONDS or trouble in self._troubles_before_stop
+            if trouble.daemon == start.daemon and is_of_earlier_run:
+                del self._troubles[key]
 
     def has_log_of(self, service: str) -> bool:
         """Whether a log of this service was read and understood.

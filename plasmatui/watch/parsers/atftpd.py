@@ -123,6 +123,7 @@ class AtftpdParser(LineParser):
             code, text = _CODE_BY_TFTP_ERROR.get(match[1], ""), match[2]
         else:
             return match_server_message(
+                "atftpd",
                 ATFTPD_MESSAGE_RULES,
                 message.removeprefix("atftpd: "),
                 logged_at,

@@ -143,7 +143,12 @@ class DhcpdParser(LineParser):
             self._is_in_exit_boilerplate = False
             return (
                 make_server_signal(
-                    SignalKind.SERVER_DOWN, "dhcp", why, logged_at, self.make_evidence(line, line_number)
+                    SignalKind.SERVER_DOWN,
+                    "dhcp",
+                    why,
+                    logged_at,
+                    self.make_evidence(line, line_number),
+                    daemon="dhcpd",
                 ),
             )
         match = _ABANDONED_ADDRESS_RE.match(message) if message.startswith("Abandoning ") else None
@@ -154,7 +159,7 @@ class DhcpdParser(LineParser):
                     message, line, line_number, is_strong=_CONFIG_ERROR_RE.match(message) is not None
                 )
             return match_server_message(
-                DHCPD_MESSAGE_RULES, message, logged_at, lambda: self.make_evidence(line, line_number)
+                "dhcpd", DHCPD_MESSAGE_RULES, message, logged_at, lambda: self.make_evidence(line, line_number)
             )
         return (
             Signal(
@@ -168,4 +173,4 @@ class DhcpdParser(LineParser):
         )
 
     def _make_server_signal(self, kind: SignalKind, logged_at: float | None, line: str, line_number: int) -> Signal:
-        return Signal(kind=kind, evidence=self.make_evidence(line, line_number), wall=logged_at, code="dhcp")
+        return make_server_signal(kind, "dhcp", "", logged_at, self.make_evidence(line, line_number), daemon="dhcpd")

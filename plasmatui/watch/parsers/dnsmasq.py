@@ -210,10 +210,6 @@ class DnsmasqParser(LineParser):
             match = _ABANDONED_LEASE_RE.match(message)
             if match is not None:
                 kind, mac, ip, code = SignalKind.DHCP_RELEASE, match[1], match[2], "abandoned"
-        elif message.startswith("started, version "):
-            kind = SignalKind.SERVER_UP
-        elif message.startswith("exiting on receipt of SIG"):
-            kind = SignalKind.SERVER_DOWN
         if kind is None:
             return self._parse_server_message(message, logged_at, line, line_number)
         return (
@@ -234,18 +230,25 @@ class DnsmasqParser(LineParser):
 
         The reason why it does not start is in the line before the one that reports it.
         """
+        if message.startswith(("started, version ", "exiting on receipt of SIG")):
+            kind = SignalKind.SERVER_UP if message.startswith("started") else SignalKind.SERVER_DOWN
+            return (
+                make_server_signal(kind, "", "", logged_at, self.make_evidence(line, line_number), daemon="dnsmasq"),
+            )
         if message.startswith("FAILED to start up"):
             why, line, line_number = self._exit_reason.pop_reason(line, line_number)
             why = why.removeprefix("dnsmasq: ")
             return (
-                make_server_signal(SignalKind.SERVER_DOWN, "", why, logged_at, self.make_evidence(line, line_number)),
+                make_server_signal(
+                    SignalKind.SERVER_DOWN, "", why, logged_at, self.make_evidence(line, line_number), daemon="dnsmasq"
+                ),
             )
         self._exit_reason.add_candidate(message, line, line_number)
         if message.startswith("not using configured address "):
             self._address_conflict = (clean_line(message), self.make_evidence(line, line_number))
         elif _SERVER_PROBLEM_RE.match(message) is not None:
             return match_server_message(
-                DNSMASQ_MESSAGE_RULES, message, logged_at, lambda: self.make_evidence(line, line_number)
+                "dnsmasq", DNSMASQ_MESSAGE_RULES, message, logged_at, lambda: self.make_evidence(line, line_number)
             )
         return ()
 

@@ -261,7 +261,11 @@ class KeaParser(LineParser):
         why = text if client is None else text[client.end() :].lstrip(": ")
         if message_id in ("DHCP4_SHUTDOWN", "DHCP4_STARTED"):
             why = ""
-        return (make_server_signal(kind, "dhcp", why, logged_at, self.make_evidence(line, line_number), about),)
+        return (
+            make_server_signal(
+                kind, "dhcp", why, logged_at, self.make_evidence(line, line_number), about, daemon="kea"
+            ),
+        )
 
     def _time_of_message(self, message: str, logger_offset: int, logged_at: float | None) -> float | None:
         """Return the timestamp that Kea wrote before `logger_offset`, or `logged_at` if there is none."""

@@ -113,25 +113,44 @@ ATFTPD_MESSAGE_RULES: Final = (
 
 
 def match_server_message(
-    rules: tuple[ServerMessageRule, ...], message: str, logged_at: float | None, make_evidence: Callable[[], Evidence]
+    daemon: str,
+    rules: tuple[ServerMessageRule, ...],
+    message: str,
+    logged_at: float | None,
+    make_evidence: Callable[[], Evidence],
 ) -> Signals:
     """Return the signal if a message is about the server itself."""
     for rule in rules:
         if rule.pattern.match(message) is not None:
             return (
                 make_server_signal(
-                    rule.signal_kind, rule.service, message, logged_at, make_evidence(), rule.trouble_subject
+                    rule.signal_kind,
+                    rule.service,
+                    message,
+                    logged_at,
+                    make_evidence(),
+                    rule.trouble_subject,
+                    daemon=daemon,
                 ),
             )
     return ()
 
 
 def make_server_signal(
-    kind: SignalKind, service: str, message: str, logged_at: float | None, evidence: Evidence, trouble_subject: str = ""
+    kind: SignalKind,
+    service: str,
+    message: str,
+    logged_at: float | None,
+    evidence: Evidence,
+    trouble_subject: str = "",
+    *,
+    daemon: str = "",
 ) -> Signal:
     """Make a signal about a server, with the message as the reason."""
     text = clean_line(message).strip().rstrip(".")
-    return Signal(kind=kind, evidence=evidence, wall=logged_at, code=service, server=trouble_subject, text=text)
+    return Signal(
+        kind=kind, evidence=evidence, wall=logged_at, code=service, server=trouble_subject, text=text, daemon=daemon
+    )
 
 
 class ExitReasonTracker:

@@ -60,7 +60,7 @@ class TftpdHpaParser(LineParser):
                 code = "timeout" if match[2] == "timed out" else "not-found"
         else:
             return match_server_message(
-                TFTPD_MESSAGE_RULES, message, logged_at, lambda: self.make_evidence(line, line_number)
+                "tftpd", TFTPD_MESSAGE_RULES, message, logged_at, lambda: self.make_evidence(line, line_number)
             )
         request = self._request_by_pid.pop(pid, None)
         if request is not None and (not ip or ip == request[1]):

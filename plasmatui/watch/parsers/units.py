@@ -9,19 +9,19 @@ from plasmatui.model.boot import SignalKind
 from plasmatui.watch.parsers.base import LineParser, Signals
 from plasmatui.watch.parsers.server_messages import make_server_signal
 
-_SERVICE_BY_UNIT: Final = {
-    "dnsmasq": "",
-    "dhcpd": "dhcp",
-    "dhcpd4": "dhcp",
-    "isc-dhcp-server": "dhcp",
-    "kea-dhcp4": "dhcp",
-    "kea-dhcp4-server": "dhcp",
-    "tftpd-hpa": "tftp",
-    "atftpd": "tftp",
-    "tftp": "tftp",
-    "nginx": "http",
+_SERVICE_AND_DAEMON_BY_UNIT: Final = {
+    "dnsmasq": ("", "dnsmasq"),
+    "dhcpd": ("dhcp", "dhcpd"),
+    "dhcpd4": ("dhcp", "dhcpd"),
+    "isc-dhcp-server": ("dhcp", "dhcpd"),
+    "kea-dhcp4": ("dhcp", "kea"),
+    "kea-dhcp4-server": ("dhcp", "kea"),
+    "tftpd-hpa": ("tftp", "tftpd"),
+    "atftpd": ("tftp", "atftpd"),
+    "tftp": ("tftp", "tftpd"),
+    "nginx": ("http", "nginx"),
 }
-_UNIT_PATTERN: Final = "|".join(_SERVICE_BY_UNIT)
+_UNIT_PATTERN: Final = "|".join(_SERVICE_AND_DAEMON_BY_UNIT)
 _UNIT_FAILED_RE: Final = re.compile(
     rf"({_UNIT_PATTERN})\.service: "
     r"(?:Main process exited, code=(?:exited, status=[1-9]|killed|dumped)|Failed with result)"
@@ -43,6 +43,7 @@ class SystemdUnitParser(LineParser):
         if match is None:
             return ()
         why = message if kind is SignalKind.SERVER_DOWN else ""
+        service, daemon = _SERVICE_AND_DAEMON_BY_UNIT[match[1]]
         return (
-            make_server_signal(kind, _SERVICE_BY_UNIT[match[1]], why, logged_at, self.make_evidence(line, line_number)),
+            make_server_signal(kind, service, why, logged_at, self.make_evidence(line, line_number), daemon=daemon),
         )

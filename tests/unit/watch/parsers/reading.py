@@ -23,11 +23,11 @@ def signals(format_: str, lines: Iterable[str], *, reference: float | None = REF
 
 
 def shown(signal: Signal) -> str:
-    """`LINE KIND` and what else the signal tells, without evidence and time."""
+    """`LINE KIND` and what else the signal tells, without evidence, time and daemon."""
     parts = [str(signal.evidence.line), signal.kind.value]
     for name in signal.__struct_fields__:
         value = getattr(signal, name)
-        if name in ("kind", "evidence", "wall") or value is None or value == "":
+        if name in ("kind", "evidence", "wall", "daemon") or value is None or value == "":
             continue
         parts.append(f"{name}={value}")
     return " ".join(parts)
