@@ -82,7 +82,7 @@ def _parse_single_target(word: str) -> BmcSearchTarget:
 
 
 def first_public_host(targets: Sequence[BmcSearchTarget]) -> str:
-    """Return the first host that has an address of the internet, or "". Raises NetworkError for an unknown name."""
+    """Return the first host that has an address of the internet, or "". Raises as `resolve_host` does."""
     hosts = dict.fromkeys(place.host for place in targets)
     return next((host for host in hosts if any(ip_address(each).is_global for each in resolve_host(host))), "")
 
@@ -102,7 +102,7 @@ def expand_networks(networks: Sequence[str]) -> tuple[str, ...]:
     """Return the addresses of networks (`10.0.10.0/24`), ranges (`10.0.10.50-90`) and single hosts, each once.
 
     Raises:
-        NetworkError
+        SearchTargetError
     """
     found: dict[str, None] = {}
     for network_text in networks:

@@ -66,7 +66,7 @@ NO_SYSTEM_MESSAGE = "No system could be checked, because no node of the set is b
 POWER_LOST_MESSAGE = "it is off, and no operation switched it off"
 _WORD_BY_VERDICT = {Verdict.DOWN: "down", Verdict.NEEDS_PART: "needs-part"}
 _OUT_OF_SERVICE_SORT_KEY = 4
-"""States of machines that are out of service on purpose. They are no problem of the cluster."""
+"""Place in the table of the machines that are out of service on purpose."""
 
 
 @click.command()
