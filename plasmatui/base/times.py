@@ -14,6 +14,9 @@ ACCEPTED_TIME_EXAMPLES = (
     "90s, 10m, 2h, 3d (ago; also -10m), 14:30, 14:30:05, 14:30Z, 2026-11-21, 2026-11-21 14:30 or 2026-11-21T14:30:00"
 )
 
+UTC_OFFSET_PATTERN = r"[+-]\d\d(?::?\d\d)?"
+"""A zone in a log: `+0100`, `-05:30`, or `+08`, which is also the name of the zone in Singapore and many others."""
+
 _DATE_FORMATS = ("%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M:%S", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d")
 _TIME_OF_DAY_FORMATS = ("%H:%M:%S", "%H:%M")
 _TIME_WITH_ZONE_RE = re.compile(r"(.*:\d\d) ?(?:(Z|UTC)|([+-])([01]\d|2[0-3]):?([0-5]\d)?)")

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from rich.cells import cell_len
 
 from plasmatui import units
+from plasmatui.base.times import UTC_OFFSET_PATTERN
 from plasmatui.model.boot import LogFilter, LogLine
 from plasmatui.report.lines import TextPart
 from plasmatui.report.log_fields import colour_log_fields
@@ -24,7 +25,7 @@ MIN_WIDTH_FOR_EVENT_AND_RAW, _EVENT_COLUMN_WIDTH = 160, 42
 TIMESTAMP_MODES = ("time", "date", "none")
 
 _LEADING_TIMESTAMP_RE = re.compile(
-    r"\d{4}[-/]\d\d[-/]\d\d[ T]\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|[+-]\d\d:?\d\d)?\s+"
+    rf"\d{{4}}[-/]\d\d[-/]\d\d[ T]\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|{UTC_OFFSET_PATTERN})?\s+"
     r"|[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d "
 )
 """Timestamp at the start of a line, as written by programs and syslog."""

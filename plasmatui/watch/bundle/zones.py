@@ -24,7 +24,7 @@ _SAMPLE_SIGNALS: Final = 500
 _ACCESS_LOG_ZONE_RE: Final = re.compile(r"\[\d\d/[A-Z][a-z]{2}/\d{4}:\d\d:\d\d:\d\d ([+-]\d{4})\]", re.ASCII)
 _TIME_WITHOUT_ZONE_RE: Final = re.compile(
     r"(?:^|(?<=[ :|>\"]))(?:[A-Z][a-z]{2} {1,2}\d{1,2} (?:\d{4} )?\d\d:\d\d:\d\d[ .,:]"
-    r"|\d{4}[-/]\d\d[-/]\d\d[ T]\d\d:\d\d:\d\d(?:[.,]\d{1,9})? (?![+-]\d\d|[A-Z]{3,5} ))",
+    r"|\d{4}[-/]\d\d[-/]\d\d[ T]\d\d:\d\d:\d\d(?:[.,]\d{1,9})? (?![+-]\d\d|[A-Z]{3,5} |ChST ))",
     re.ASCII,
 )
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from plasmatui.base.times import UTC_OFFSET_PATTERN
+
 _SERVER_TIMESTAMP_RE: Final = re.compile(
-    rb"\[?(?:\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z|[+-]\d\d:?\d\d)?"
-    rb"|[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d)\]?:? "
+    rb"\[?(?:\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z|%b)?"
+    rb"|[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d)\]?:? " % UTC_OFFSET_PATTERN.encode()
 )
 """Time that a console server or `ts` adds before a line. The machine itself does not write it."""
 BIOS_WRAP_COLUMNS: Final = 80

@@ -14,6 +14,8 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base.times import UTC_OFFSET_PATTERN
+
 _ADDRESS_KEYS: Final = (
     "remote_addr",
     "remote_ip",
@@ -63,7 +65,8 @@ _PEER_ADDRESS_RE: Final = re.compile(
 )
 _TIMESTAMP_RE: Final = re.compile(
     r"\[(\d\d/[A-Z][a-z]{2}/\d{4}[: ]\d\d:\d\d:\d\d(?: [+-]\d{4})?)\]"
-    r"|(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z|[+-]\d\d:?\d\d)?)"
+    r"|(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d{1,9})?"
+    f"(?:Z|{UTC_OFFSET_PATTERN})?)"
 )
 _QUOTED_STRING_RE: Final = re.compile(r'"([^"\\]{0,1024})"')
 

@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base.times import UTC_OFFSET_PATTERN
 from plasmatui.watch.parsers.timestamps import (
     MONTH_NUMBER_BY_NAME,
     to_unix_time,
@@ -30,7 +31,7 @@ _SYSLOG_TIME_RE: Final = re.compile(
 )
 _ISO_TIME_RE: Final = re.compile(
     r"(?:[A-Z][a-z]{2} )?(\d{4})([-/])(\d\d)\2(\d\d)[T ](\d\d):(\d\d):(\d\d)(?:[.,](\d{1,9}))?"
-    r"(Z|[+-]\d\d:?\d\d|)(?: |$)(?:(?<=[ ])([A-Z]{3,5}) (?=\S+ \S+: ))?",
+    rf"(Z|{UTC_OFFSET_PATTERN}|)(?: |$)(?:(?<=[ ])([A-Z]{{3,5}}|ChST|{UTC_OFFSET_PATTERN}) (?=\S+ \S+: ))?",
     re.ASCII,
 )
 _UNIX_TIME_RE: Final = re.compile(r"(\d{9,11}\.\d{1,9}) ", re.ASCII)

@@ -11,6 +11,8 @@ import re
 import time
 from typing import Final
 
+from plasmatui.base.times import UTC_OFFSET_PATTERN
+
 MONTH_NUMBER_BY_NAME: Final = {
     name: number
     for number, name in enumerate(
@@ -23,32 +25,33 @@ MAX_SERVER_AHEAD_SECONDS: Final = 86_400.0
 _UTC_OFFSET_HOURS_BY_ZONE: Final = {
     name: hours
     for hours, names in (
-        *((-10, "HST"), (-9, "AKST"), (-8, "PST AKDT"), (-7, "MST PDT"), (-6, "CST MDT"), (-5, "EST CDT"), (-4, "EDT")),
-        *((-3, "BRT ART"), (0, "Z UTC GMT WET"), (1, "CET BST WEST WAT"), (2, "EET CEST SAST"), (3, "MSK EEST EAT")),
-        *((5, "PKT"), (5.5, "IST"), (7, "ICT WIB"), (8, "HKT SGT AWST"), (9, "JST KST"), (9.5, "ACST"), (10, "AEST")),
-        *((11, "AEDT"), (12, "NZST"), (13, "NZDT")),
+        *((-11, "SST"), (-10, "HST"), (-9, "AKST HDT"), (-8, "PST AKDT"), (-7, "MST PDT"), (-6, "CST MDT")),
+        *((-5, "EST CDT"), (-4, "EDT AST"), (-3.5, "NST"), (-3, "BRT ART ADT"), (-2.5, "NDT"), (0, "Z UTC GMT WET")),
+        *((1, "CET BST WEST WAT MET"), (2, "EET CEST SAST CAT MEST"), (3, "MSK EEST EAT IDT"), (5, "PKT")),
+        *((5.5, "IST"), (7, "ICT WIB"), (8, "HKT SGT AWST WITA"), (9, "JST KST WIT"), (9.5, "ACST"), (10, "AEST ChST")),
+        *((10.5, "ACDT"), (11, "AEDT"), (12, "NZST"), (13, "NZDT")),
     )
     for name in names.split()
 }
 """Hours east of Greenwich of zone names that `journalctl -o short-full` and `date` write."""
-_UTC_OFFSET_RE: Final = re.compile(r"([+-])(\d\d):?(\d\d)", re.ASCII)
+_UTC_OFFSET_RE: Final = re.compile(r"([+-])(\d\d):?(\d\d)?", re.ASCII)
 _COMMON_LOG_LOCAL_TIME_RE: Final = re.compile(r"(\d\d)/([A-Z][a-z]{2})/(\d{4})[: ](\d\d):(\d\d):(\d\d)", re.ASCII)
 _ISO_TIME_RE: Final = re.compile(
-    r"(\d{4})-(\d\d)-(\d\d)[T ](\d\d):(\d\d):(\d\d)(?:[.,](\d{1,9})\d{0,9})?(Z|[+-]\d\d:?\d\d|)", re.ASCII
+    r"(\d{4})-(\d\d)-(\d\d)[T ](\d\d):(\d\d):(\d\d)(?:[.,](\d{1,9})\d{0,9})?" f"(Z|{UTC_OFFSET_PATTERN}|)", re.ASCII
 )
 _UNIX_TIME_RE: Final = re.compile(r"\d{9,10}(?:\.\d{1,12})?", re.ASCII)
 _COMMON_LOG_TIME_RE: Final = re.compile(r"(\d\d)/([A-Z][a-z]{2})/(\d{4}):(\d\d):(\d\d):(\d\d) ([+-]\d{4})", re.ASCII)
 
 
 def utc_offset_seconds(zone: str) -> int | None:
-    """Return a zone's seconds east of Greenwich: `Z`, `UTC`, `CET`, `+0100`, `-05:30`. None means local time."""
+    """Return a zone's seconds east of Greenwich: `Z`, `UTC`, `CET`, `+08`, `+0100`, `-05:30`. None means local time."""
     hours = _UTC_OFFSET_HOURS_BY_ZONE.get(zone)
     if hours is not None and zone not in time.tzname:  # some names mean several zones: prefer the local one
         return int(hours * 3600)
     match = _UTC_OFFSET_RE.fullmatch(zone)
     if match is None:
         return None
-    seconds = int(match[2]) * 3600 + int(match[3]) * 60
+    seconds = int(match[2]) * 3600 + int(match[3] or 0) * 60
     return seconds if match[1] == "+" else -seconds
 
 

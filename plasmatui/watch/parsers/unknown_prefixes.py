@@ -14,6 +14,7 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base.times import UTC_OFFSET_PATTERN
 from plasmatui.watch.parsers.timestamps import (
     MONTH_NUMBER_BY_NAME,
     to_unix_time,
@@ -57,7 +58,7 @@ _MAX_WRAPPER_PREFIXES: Final = 6
 
 _ANY_TIMESTAMP_RE: Final = re.compile(
     r"(?P<iso>(?P<y1>\d{4})[-/](?P<m1>\d\d)[-/](?P<d1>\d\d)[T ](?P<c1>\d\d:\d\d:\d\d)(?:[.,]\d{1,9})?"
-    r"(?: ?(?P<z1>Z|[+-]\d\d:?\d\d)| (?P<n1>[A-Z]{3,5})(?= ))?)"
+    rf"(?: ?(?P<z1>Z|{UTC_OFFSET_PATTERN}(?!\d))| (?P<n1>[A-Z]{{3,5}}|ChST)(?= ))?)"
     r"|(?P<d2>\d\d)[./](?P<m2>\d\d)[./](?P<y2>\d{4}),? (?P<c2>\d\d:\d\d:\d\d)"
     r"|(?:(?P<y3>\d{4}) )?(?:(?P<e3>\d{1,2})\.? )?(?P<m3>[A-Z][a-z]{2}) (?: ?(?P<d3>\d{1,2}),? )?"
     r"(?:(?P<y4>\d{4}) (?:@ )?)?"
