@@ -87,6 +87,7 @@ def addresses_of_machines(machines: Iterable[ListedMachine]) -> set[str]:
     for each in machines:
         found.update(each.macs, each.bmc_macs, (each.ip, each.provisioning_ip, each.production_ip, each.id, each.name))
         found.add(each.bmc.address if each.bmc else "")
+        found.update(value for value, _ in find_addresses(f"{each.ssh.address} {each.ssh.jump}"))
     return found - {""}
 
 

@@ -1,7 +1,7 @@
-"""Read the machines of a flake or a hive by evaluating it with nix: `nixosConfigurations`, colmena, deploy-rs.
+"""Read the machines of a flake or a hive by evaluating it with nix: `nixosConfigurations`, colmena, deploy-rs, clan.
 
 Each machine is evaluated by a nix of its own, so one that fails costs only itself. Options: colmena,
-src/nix/hive/options.nix; deploy-rs, interface.json.
+src/nix/hive/options.nix.
 """
 
 from __future__ import annotations
@@ -9,19 +9,27 @@ from __future__ import annotations
 import asyncio
 import ipaddress
 import re
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
-from plasmatui.base.users import user_name
-from plasmatui.importing import hives
-from plasmatui.importing.machine import ImportNotes, ListedMachine, NixosDetails, UnreadableListError
+from plasmatui.importing import clans, deploy_rs, hives
+from plasmatui.importing.machine import ImportNotes, ListedMachine, ListedSsh, NixosDetails, UnreadableListError
+from plasmatui.importing.ssh_logins import (
+    combine_logins,
+    parse_destination,
+    parse_login,
+    parse_ssh_arguments,
+    sudo_setting_for,
+    with_absolute_key,
+)
 from plasmatui.inventory import values
+from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import Ssh
 from plasmatui.inventory.nodesets import fold
-from plasmatui.inventory.text.splice import Value
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
 from plasmatui.nix.evaluation import ConfigurationFinder, evaluate, options_nix_function
@@ -29,7 +37,8 @@ from plasmatui.nix.flake import ConfigurationLocation
 from plasmatui.nix.netboot_images import NETBOOT_PREFIX
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
 from plasmatui.remote.connection_opener import ConnectionOpener
-from plasmatui.remote.target import SshTarget, TargetRole, split_host
+from plasmatui.remote.ssh_config import SshConfig, local_user
+from plasmatui.remote.target import SshTarget, TargetRole
 from plasmatui.trace import private
 
 T = TypeVar("T")
@@ -43,13 +52,6 @@ _COLMENA_OPTIONS: Final = tuple(
     f"deployment.{name}"
     for name in ("targetHost", "targetUser", "targetPort", "tags", "sshOptions", "buildOnTarget", _ESCALATION_OPTION)
 )
-_CLAN_TARGET_OPTION: Final = "clan.core.networking.targetHost"
-_CLAN_MACHINES_ATTRIBUTES: Final = (
-    ("clan", "inventory", "machines"),
-    ("clanInternals", "inventoryClass", "inventory", "machines"),
-)
-"""A flake need not export the first. Both win over `_CLAN_TARGET_OPTION` (clan-core, `get_host` in
-clan_lib/machines/machines.py)."""
 _ADDRESS_OPTIONS: Final = (
     "networking.interfaces.*.ipv4.addresses.*.address",
     "systemd.network.networks.*.address",
@@ -60,13 +62,8 @@ _ADDRESS_OPTIONS: Final = (
 _SYSTEM_OPTIONS: Final = (
     *("networking.hostName", "networking.domain", "services.openssh.ports", "boot.isContainer"),
     *("system.nixos.variant_id", "disko.devices.disk.*.device", "disko.devices.disk.*.destroy"),
-    *(*_COLMENA_OPTIONS, _CLAN_TARGET_OPTION, *_ADDRESS_OPTIONS),
+    *(*_COLMENA_OPTIONS, hives.NULL_SETTINGS_OPTION, clans.TARGET_OPTION, *_ADDRESS_OPTIONS),
 )
-_DEPLOY_SETTINGS: Final = ("sshUser", "sshOpts", "remoteBuild", "sudo")
-_INVENTORY_KEY_BY_SSH_OPTION: Final = {
-    "-p": "port", "-l": "user", "-i": "key", "-J": "jump",
-    "port": "port", "user": "user", "identityfile": "key", "proxyjump": "jump",
-}  # fmt: skip
 _IMPURE_ERROR_RE: Final = re.compile(r"in pure eval|on unlocked flake reference|'current(?:System|Time)' missing")
 """What nix says of a flake that it evaluates only with `--impure`."""
 _IMPURE_ADVICE: Final = (
@@ -94,8 +91,22 @@ class _FlakeHost:
     name: str
     location: ConfigurationLocation | _HiveFileNode
     options: dict[str, Any]
-    ssh: dict[str, Any] = field(default_factory=dict)
+    ssh: ListedSsh = ListedSsh()  # noqa: RUF009 - it is frozen
     builds_on_target: bool = False
+    is_deployed_locally: bool = False
+
+    @property
+    def is_container(self) -> bool:
+        return self.options.get("boot.isContainer") is True
+
+
+@dataclass(frozen=True)
+class _Deployment:
+    """A node of deploy-rs, with the profile that holds its system, and the name of that system's configuration."""
+
+    node: deploy_rs.DeployNode
+    profile: str
+    configuration: str
 
 
 def read_flake(reference: str, notes: ImportNotes, progress: Callable[[str], None]) -> list[ListedMachine]:
@@ -139,6 +150,8 @@ class _FlakeReader:
         self._flake_reference = flake.flake_reference(inventory) if inventory.flake else ""
         self._default_nix_file = flake.default_nix_file(inventory)
         self._nix_options = private.register_private_nix_options(notes.nix_options)
+        self._ssh_config = SshConfig("")
+        self._system_paths: dict[ConfigurationLocation, asyncio.Future[str]] = {}
 
     async def read_flake_machines(self) -> list[ListedMachine]:
         names = await self._list_names_by_output()
@@ -148,12 +161,8 @@ class _FlakeReader:
             for holder in (_NIXOS_CONFIGURATIONS_ATTRIBUTE, _HIVE_ATTRIBUTE)
             for name in names[holder]
         }
-        clan = await self._read_clan_targets(
-            next((holder for holder in _CLAN_MACHINES_ATTRIBUTES if names[holder]), ())
-        )
-        read = await asyncio.gather(
-            *(self._read_host(name, location, _as_string(clan.get(name))) for name, location in places.items())
-        )
+        clan = await self._read_clan(names)
+        read = await asyncio.gather(*(self._read_host(name, location, clan) for name, location in places.items()))
         hosts = {host.name: host for host in read if host is not None}
         failed = places.keys() - hosts.keys()
         old = [
@@ -175,11 +184,18 @@ class _FlakeReader:
             self._notes.add_question(
                 str(self._location_of(*_OLD_HIVE_ATTRIBUTE)), f"so far only colmena can build {fold(unbuilt)}; {advice}"
             )
-        await asyncio.gather(
-            *(self._apply_deploy_rs_settings(name, hosts) for name in names[_DEPLOY_RS_ATTRIBUTE] if name not in failed)
-        )
+        configurations = [
+            (hosts[name], self._location_of(*holder, name))
+            for holder in (_NIXOS_CONFIGURATIONS_ATTRIBUTE, _HIVE_ATTRIBUTE)
+            for name in names[holder]
+            if name in hosts
+        ]
+        deploy_nodes = names[_DEPLOY_RS_ATTRIBUTE]
+        deployments = await asyncio.gather(*(self._read_deployment(name, configurations) for name in deploy_nodes))
+        merged = self._with_deployments(hosts, [each for each in deployments if each], deploy_nodes)
         opener = ConnectionOpener(Ssh())
-        return [await self._to_machine(host, opener) for host in hosts.values() if await self._is_node(host, opener)]
+        nodes = [host for host in merged if await self._is_node(host, opener)]
+        return [await self._to_machine(host, nodes, opener) for host in nodes]
 
     async def read_hive_machines(self, location: ConfigurationLocation, file: str) -> list[ListedMachine]:
         self._report_progress(f"evaluating {file}")
@@ -193,7 +209,7 @@ class _FlakeReader:
         hosts = [_FlakeHost(name, _HiveFileNode(file, name), {}) for name in self._filter_usable_names(names, file)]
         await self._apply_hive(hosts, location, file)
         opener = ConnectionOpener(Ssh())
-        return [await self._to_machine(host, opener) for host in hosts]
+        return [await self._to_machine(host, hosts, opener) for host in hosts]
 
     def _filter_usable_names(self, names: tuple[str, ...], place: str) -> tuple[str, ...]:
         for name in (name for name in names if not _USABLE_NAME_RE.fullmatch(name)):
@@ -209,7 +225,7 @@ class _FlakeReader:
             _HIVE_ATTRIBUTE,
             _OLD_HIVE_ATTRIBUTE,
             _DEPLOY_RS_ATTRIBUTE,
-            *_CLAN_MACHINES_ATTRIBUTES,
+            *clans.MACHINES_ATTRIBUTES,
         )
         names = {each: await finder.list_names(self._with_nix_options(self._location_of(*each))) for each in holders}
         if not any(names.values()):
@@ -265,49 +281,62 @@ class _FlakeReader:
         if _IMPURE_ERROR_RE.search(error):
             self._notes.add_question(self._flake_reference, _IMPURE_ADVICE)
 
-    async def _read_clan_targets(self, holder: tuple[str, ...]) -> dict[str, Any]:
-        option = "*.deploy.targetHost"
-        found = (
-            await self._evaluate_options_or_skip(self._location_of(*holder), (option,), "(machines: machines)")
-            if holder
-            else None
-        )
-        return dict(found[option]) if found else {}
+    async def _read_clan(self, names: Mapping[tuple[str, ...], tuple[str, ...]]) -> clans.Clan:
+        holder = next((holder for holder in clans.MACHINES_ATTRIBUTES if names[holder]), None)
+        if holder is None:
+            return clans.Clan()
+        option = clans.MACHINE_TARGET_OPTION
+        targets = await self._evaluate_options_or_skip(self._location_of(*holder), (option,), "(machines: machines)")
+        exports = None
+        if holder[0] == "clan":
+            select = "(clan: clan.exports or { })"
+            exports = await self._evaluate_options_or_skip(self._location_of("clan"), clans.EXPORT_OPTIONS, select)
+        return clans.Clan(targets[option] if targets else {}, exports or {})
 
     async def _is_node(self, host: _FlakeHost, opener: ConnectionOpener) -> bool:
         """Whether a host of the flake is imported as a node. Containers without an address are not.
 
         A container is a node if a tool deploys to it, or ssh knows it. Any other is updated with its host.
         """
-        is_container = host.options.get("boot.isContainer") is True
-        if is_container and not host.ssh.get("address") and not await _is_known_to_ssh(host.name, opener):
+        if host.is_container and not host.ssh.address and not await _is_known_to_ssh(host.name, opener):
             self._notes.skip_non_machine(host.name, str(host.location), "it is a container without an address")
             return False
         return True
 
-    async def _read_host(self, name: str, location: ConfigurationLocation, clan_target: str) -> _FlakeHost | None:
+    async def _read_host(self, name: str, location: ConfigurationLocation, clan: clans.Clan) -> _FlakeHost | None:
         if name.startswith(NETBOOT_PREFIX):
             self._notes.skip_non_machine(name, str(location), "it is a netboot image")
             return None
-        options = await self._evaluate_options_or_skip(location, _SYSTEM_OPTIONS, "(system: system.config)")
+        options = await self._evaluate_options_or_skip(
+            location, _SYSTEM_OPTIONS, hives.with_null_settings("(system: system.config)")
+        )
         if options is None:
             return None
         if options["system.nixos.variant_id"] == "installer":
             self._notes.skip_non_machine(name, str(location), "it is an installer")
             return None
-        host = _FlakeHost(name, location, options)
-        if clan := clan_target or _as_string(options[_CLAN_TARGET_OPTION]):
-            user, address, port = split_host(clan.partition("?")[0], "root")
-            host.ssh = {"address": address, "user": user, "port": port}
-        self._apply_colmena_options(host, options)
+        host = _FlakeHost(name, location, options, clan.login_of(name, _as_string(options[clans.TARGET_OPTION])))
+        await self._apply_colmena_options(host, options)
         return host
 
-    def _apply_colmena_options(self, host: _FlakeHost, options: Mapping[str, Any]) -> None:
-        names = {"address": "Host", "user": "User", "port": "Port"}
-        found = {key: options[f"deployment.target{name}"] for key, name in names.items()}
-        host.ssh |= {key: value for key, value in found.items() if isinstance(value, str | int)}
-        host.ssh |= self._parse_ssh_arguments(host, _strings_in(options["deployment.sshOptions"]))
-        host.ssh |= _sudo_setting_for(_strings_in(options[f"deployment.{_ESCALATION_OPTION}"]))
+    async def _apply_colmena_options(self, host: _FlakeHost, options: Mapping[str, Any]) -> None:
+        """Add the login of colmena's command, `ssh USER@HOST OPTIONS -p PORT`, in which the first value wins."""
+        address, user, port = (options[f"deployment.target{name}"] for name in ("Host", "User", "Port"))
+        null_settings = _strings_in(options[hives.NULL_SETTINGS_OPTION])
+        sudo = sudo_setting_for(_strings_in(options[f"deployment.{_ESCALATION_OPTION}"]))
+        of_options = parse_ssh_arguments(_strings_in(options["deployment.sshOptions"]))
+        login = combine_logins(
+            parse_login(user=_as_string(user), sudo=sudo),
+            of_options,
+            parse_destination(_as_string(address)),
+            parse_login(port=str(port or "")),
+            host.ssh,
+        )
+        if "targetUser" in null_settings and not login.user:
+            settings = await self._ssh_config.settings_for(login.address or host.name)
+            login = replace(login, user=settings.user or local_user())
+        host.ssh = login
+        host.is_deployed_locally = "targetHost" in null_settings
         host.builds_on_target |= options["deployment.buildOnTarget"] is True
         host.options["deployment.tags"] = options["deployment.tags"]
 
@@ -334,80 +363,109 @@ class _FlakeReader:
         why = ""
         for select in ways if host.options else (hives.node_config_function(host.name), *ways):
             try:
-                options = await self._evaluate_options(location, _SYSTEM_OPTIONS, select)
+                options = await self._evaluate_options(location, _SYSTEM_OPTIONS, hives.with_null_settings(select))
                 break
             except (CommandError, OutputError) as error:
                 why = why or _describe_error(error)
         host.options = host.options or options
-        self._apply_colmena_options(host, options)
+        await self._apply_colmena_options(host, options)
         # These are colmena's defaults. The part that did not evaluate may name another address.
-        host.ssh = {"user": "root"} | ({} if why else {"address": host.name}) | host.ssh
-        return "" if "address" in host.ssh else why
+        default_address = "" if why or host.is_deployed_locally else host.name
+        host.ssh = combine_logins(host.ssh, ListedSsh(address=default_address, user="root"))
+        return "" if host.ssh.address else why
 
-    async def _apply_deploy_rs_settings(self, name: str, hosts: Mapping[str, _FlakeHost]) -> None:
-        """Add what deploy-rs knows. A profile's settings win over its node's, and those over the common ones."""
-        location = self._location_of(*_DEPLOY_RS_ATTRIBUTE, name)
-        levels = ("", "node.", "node.profiles.system.")
-        wanted = ("node.hostname", *(f"{level}{setting}" for level in levels for setting in _DEPLOY_SETTINGS))
-        # Naming the profile's package evaluates a whole system, so it is asked for only if the name says nothing.
-        package = "node.profiles.system.path"
-        select = f'(deploy: deploy // {{ node = deploy.nodes."{name}"; }})'
-        found = await self._evaluate_options_or_skip(
-            self._location_of(_DEPLOY_RS_ATTRIBUTE[0]), wanted if name in hosts else (*wanted, package), select
-        )
-        if found is None:
-            return
-        host = hosts.get(name) or _find_host_of_profile(_as_string(found[package]), hosts)
-        if host is None:
-            self._notes.add_remark(
-                f"{location}: skipped: its profile `system` is none of the flake's NixOS configurations"
+    async def _read_deployment(
+        self, name: str, configurations: Sequence[tuple[_FlakeHost, ConfigurationLocation]]
+    ) -> _Deployment | None:
+        """Return what a node of deploy-rs gets, or None with a note if that is none of the flake's configurations."""
+        deploy, place = self._location_of(_DEPLOY_RS_ATTRIBUTE[0]), str(self._location_of(*_DEPLOY_RS_ATTRIBUTE, name))
+        options = await self._evaluate_options_or_skip(deploy, deploy_rs.NODE_OPTIONS, deploy_rs.node_function(name))
+        if options is None:
+            return None
+        node = deploy_rs.DeployNode(name, options)
+        found: list[tuple[str, _FlakeHost]] = []
+        may_be_nixos = any(host.name == name for host, _ in configurations)
+        for profile in self._filter_usable_names(tuple(node.profiles), place):
+            select = deploy_rs.wrapped_system_function(name, profile)
+            wrapped = await self._evaluate_options_or_skip(deploy, deploy_rs.WRAPPED_SYSTEM_OPTIONS, select)
+            may_be_nixos |= wrapped is None or wrapped["inputs"] is not None
+            if wrapped and wrapped["inputs"] and (host := await self._find_wrapped_host(name, wrapped, configurations)):
+                found.append((profile, host))
+        found = [each for each in found if not each[1].is_container] or found
+        if len({host.name for _, host in found}) == 1:
+            return _Deployment(node, found[0][0], found[0][1].name)
+        if may_be_nixos:
+            problem = "several" if found else "none"
+            self._notes.add_question(
+                place,
+                f"{name} at {node.hostname} is skipped: its profiles hold {problem} of the flake's configurations",
             )
-            return
-        users = [user for level in levels if (user := _as_string(found[f"{level}sshUser"]))]
-        host.ssh |= {"address": _as_string(found["node.hostname"]), "user": users[-1] if users else user_name()}
-        for level in levels:
-            host.ssh |= self._parse_ssh_arguments(host, _strings_in(found[f"{level}sshOpts"]))
-            if command := _as_string(found[f"{level}sudo"]):  # deploy-rs adds the user to it
-                host.ssh |= _sudo_setting_for([*command.split(), "root"])
-            host.builds_on_target |= found[f"{level}remoteBuild"] is True
+        else:
+            self._notes.add_remark(f"{place}: skipped: none of its profiles is a NixOS system")
+        return None
 
-    def _parse_ssh_arguments(self, host: _FlakeHost, arguments: list[str]) -> dict[str, str]:
-        """Return the keys of a node's `ssh` for arguments of ssh(1)."""
-        found, others = {}, []
-        words = iter(" ".join(arguments).split())
-        for word in words:
-            name, value = (
-                word[:2],
-                word[2:] or (next(words, "") if word in ("-o", *_INVENTORY_KEY_BY_SSH_OPTION) else ""),
-            )
-            if name == "-o":
-                name, _, value = value.partition("=")
-                name, value = name.lower(), value or next(words, "")
-            if name in _INVENTORY_KEY_BY_SSH_OPTION and value:
-                found[_INVENTORY_KEY_BY_SSH_OPTION[name]] = value
-            else:
-                others.append(name)
-        if others:
-            self._notes.add_remark(
-                f"{host.location}: options of ssh are ignored: {', '.join(others)}; ~/.ssh/config is read"
-            )
-        return found
+    async def _find_wrapped_host(
+        self, node: str, wrapped: Mapping[str, Any], configurations: Sequence[tuple[_FlakeHost, ConfigurationLocation]]
+    ) -> _FlakeHost | None:
+        """Return the host whose system a profile wraps. A try evaluates a whole system, so likely ones come first."""
 
-    async def _to_machine(self, host: _FlakeHost, opener: ConnectionOpener) -> ListedMachine:
-        ssh, options = dict(host.ssh), host.options
-        if ssh.get("address", host.name) == host.name:
-            ssh.pop("address", None)
+        def unlikeliness(host: _FlakeHost) -> tuple[bool, bool]:
+            return f"nixos-system-{host.options['networking.hostName']}-" not in wrapped["name"], host.name != node
+
+        for host, location in sorted(configurations, key=lambda each: unlikeliness(each[0])):
+            if location not in self._system_paths:
+                self._system_paths[location] = asyncio.ensure_future(self._read_system_path(location))
+            if (path := await self._system_paths[location]) and path in wrapped["inputs"]:
+                return host
+        return None
+
+    async def _read_system_path(self, location: ConfigurationLocation) -> str:
+        """Return the store path of a configuration's system, or "" if it does not evaluate."""
+        select = "(system: { path = toString system.config.system.build.toplevel; })"
+        try:
+            return _as_string((await self._evaluate_options(location, ("path",), select))["path"])
+        except (CommandError, OutputError):
+            return ""
+
+    def _with_deployments(
+        self, hosts: Mapping[str, _FlakeHost], deployments: Sequence[_Deployment], deploy_nodes: Sequence[str]
+    ) -> list[_FlakeHost]:
+        """Return a host for each node of deploy-rs, and the configurations that it does not deploy.
+
+        A host keeps the name of its configuration, unless that would be ambiguous.
+        """
+        uses = Counter(deployment.configuration for deployment in deployments)
+        deployed: dict[str, list[_FlakeHost]] = {name: [] for name in uses}
+        for each in deployments:
+            is_unambiguous = each.node.name not in hosts and each.configuration not in deploy_nodes
+            deployed[each.configuration].append(
+                replace(
+                    hosts[each.configuration],
+                    name=each.configuration if is_unambiguous and uses[each.configuration] == 1 else each.node.name,
+                    ssh=each.node.login_for(each.profile),
+                    builds_on_target=each.node.builds_on_target(each.profile),
+                    is_deployed_locally=False,
+                )
+            )
+        for name in deploy_nodes:
+            if name in hosts and name not in deployed:  # `ssh NAME` would lead to a machine with another system
+                self._notes.add_remark(f"{hosts[name].location}: skipped: deploy-rs does not deploy it to {name}")
+                deployed[name] = []
+        return [host for name in hosts for host in deployed.get(name, [hosts[name]])]
+
+    async def _to_machine(
+        self, host: _FlakeHost, all_hosts: Sequence[_FlakeHost], opener: ConnectionOpener
+    ) -> ListedMachine:
+        ssh, options = host.ssh, host.options
+        if ssh.address in ("", host.name):
+            ssh = replace(ssh, address="")
             if not await _is_known_to_ssh(host.name, opener):
-                ssh = self._guess_ssh_address(host) | {key: value for key, value in ssh.items() if value}
+                ssh = combine_logins(ssh, self._guess_ssh_address(host, all_hosts))
             elif not values.NAME.fullmatch(host.name):  # the node gets another name
-                ssh["address"] = host.name
-        checked = dict(self._valid_ssh_settings(host, ssh))
-        address = str(checked.get("address", ""))
-        is_unique_address = (
-            _is_ipv4(address) and "port" not in checked and "jump" not in checked
-        )  # else others may have it, too
-        if is_unique_address:
-            del checked["address"]
+                ssh = combine_logins(ssh, parse_login(address=host.name))
+        ssh = with_absolute_key(ssh, self._inventory.flake_directory or Path())
+        # With a port or a jump host, other machines may have the address, too.
+        is_own_address = _is_ipv4(ssh.address) and ssh.port in (None, DEFAULT_SSH_PORT) and not ssh.jump
         if host.builds_on_target:
             self._notes.add_remark(
                 f"{host.location}: to build on the node itself, give it a profile with `build: node`"
@@ -417,22 +475,29 @@ class _FlakeReader:
         nixos = NixosDetails(
             self._flake_reference,
             host.location.attribute,
-            checked,
             tuple(self._parse_valid_values(host, "tag", values.label, _strings_in(options["deployment.tags"]))),
             tuple(self._parse_valid_values(host, "disk", values.disk, _strings_in(disks))),
         )
-        return ListedMachine(
-            host.name, str(host.location), production_ip=address if is_unique_address else "", nixos=nixos
-        )
+        production_ip = ssh.address if is_own_address else ""
+        return ListedMachine(host.name, str(host.location), production_ip=production_ip, nixos=nixos, ssh=ssh)
 
-    def _guess_ssh_address(self, host: _FlakeHost) -> dict[str, Any]:
+    def _guess_ssh_address(self, host: _FlakeHost, all_hosts: Sequence[_FlakeHost]) -> ListedSsh:
         """Return the address and port that a configuration gives itself, for a host that ssh does not know by name."""
+        if host.is_deployed_locally:
+            return ListedSsh(omissions=("an address, because colmena's targetHost is null",))
         options = host.options
         static = {text.partition("/")[0] for option in _ADDRESS_OPTIONS for text in _strings_in(options[option])}
         addresses = [each for each in static if _is_ipv4(each) and not ipaddress.ip_address(each).is_loopback]
         name, domain = _as_string(options["networking.hostName"]), _as_string(options["networking.domain"])
-        if "." in host.name or "address" in host.ssh:
+        # Such as one for tests. The address in it is that of the machine which gets the other configuration.
+        is_variant = bool(name) and any(
+            other is not host and other.ssh.address and other.options["networking.hostName"] == name
+            for other in all_hosts
+        )
+        if "." in host.name or host.ssh.address:
             address = host.name
+        elif is_variant:
+            address = ""
         else:
             address = f"{name}.{domain}" if name and domain else addresses[0] if len(addresses) == 1 else ""
         if not address:
@@ -440,21 +505,8 @@ class _FlakeReader:
                 f"{host.location}: no address is known: make `ssh {host.name}` work, or add `ssh.address`"
             )
         ports = options["services.openssh.ports"]
-        return {"address": address, "port": ports[0] if isinstance(ports, list) and ports and 22 not in ports else None}
-
-    def _valid_ssh_settings(self, host: _FlakeHost, ssh: Mapping[str, Any]) -> Iterator[tuple[str, Value]]:
-        readers: dict[str, Callable[[str], Value]] = {
-            "address": lambda text: values.bmc_address(text)[0],
-            "port": lambda text: values.bmc_address(f"host:{text}")[1] or 22,
-            "user": values.label,
-            "key": _require_printable,
-            "sudo": _require_printable,
-            "jump": lambda text: ",".join(map(values.ssh_host, text.split(","))),
-        }
-        for key, read in readers.items():
-            for value in self._parse_valid_values(host, f"ssh.{key}", read, [str(ssh[key])] if ssh.get(key) else []):
-                if (key, value) != ("port", 22):
-                    yield key, value
+        has_other_port = isinstance(ports, list) and ports and DEFAULT_SSH_PORT not in ports
+        return parse_login(address=address, port=str(ports[0]) if has_other_port else "")
 
     def _parse_valid_values(
         self, host: _FlakeHost, what: str, read: Callable[[str], T], texts: list[str]
@@ -481,21 +533,8 @@ async def _is_known_to_ssh(name: str, opener: ConnectionOpener) -> bool:
     return True
 
 
-def _find_host_of_profile(package: str, hosts: Mapping[str, _FlakeHost]) -> _FlakeHost | None:
-    """Return the host for the name of a profile of deploy-rs: `activatable-nixos-system-HOSTNAME-VERSION`."""
-    system = re.search(r"nixos-system-(.+?)-[0-9]{2}\.[0-9]{2}", package)
-    found = [host for host in hosts.values() if system and host.options["networking.hostName"] == system[1]]
-    return found[0] if len(found) == 1 else None
-
-
 def _as_string(value: object) -> str:
     return value if isinstance(value, str) else ""
-
-
-def _sudo_setting_for(command: list[str]) -> dict[str, str]:
-    """Return the key `sudo` of a node's `ssh` for another tool's command. We know the options of sudo and doas."""
-    name = command[0].rpartition("/")[2] if command else ""
-    return {"sudo": "" if name == "sudo" else name if name == "doas" else " ".join(command)} if command else {}
 
 
 def _strings_in(value: object) -> list[str]:
@@ -503,12 +542,6 @@ def _strings_in(value: object) -> list[str]:
     if isinstance(value, list | dict):
         return [text for each in (value.values() if isinstance(value, dict) else value) for text in _strings_in(each)]
     return [value] if isinstance(value, str) else []
-
-
-def _require_printable(text: str) -> str:
-    if not text.isprintable():
-        raise ValueError("one line of printable text")
-    return text
 
 
 def _is_ipv4(text: str) -> bool:

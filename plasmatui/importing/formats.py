@@ -14,6 +14,7 @@ from plasmatui.importing import address_accounting, records
 from plasmatui.importing.documents import ScalarValue
 from plasmatui.importing.files import SourceFile, read_source
 from plasmatui.importing.machine import AddressOccurrence, ImportNotes, ListedMachine, UnreadableListError
+from plasmatui.importing.own_ssh_config import with_jump_users
 from plasmatui.importing.ranges import RangeLimitError, shared_range_limits
 from plasmatui.importing.tables import html, layout, ods, rows, text_tables, xlsx
 from plasmatui.importing.title_words import normalise_text
@@ -30,6 +31,7 @@ from plasmatui.importing.tools import (
     nixfiles,
     scans,
     shell_scripts,
+    ssh_config,
     terraform,
     xcat,
 )
@@ -94,7 +96,7 @@ IMPORT_FORMATS: Final = (
     ImportFormat("RackTables", hostlists.is_racktables, hostlists.read_racktables),
     ImportFormat("known_hosts", hostlists.is_known_hosts, hostlists.read_known_hosts),
     ImportFormat("shell commands", shell_scripts.is_script, shell_scripts.read_script),
-    ImportFormat("ssh_config", hostlists.is_ssh_config, hostlists.read_ssh_config),
+    ImportFormat("ssh_config", ssh_config.is_ssh_config, ssh_config.read_ssh_config),
     ImportFormat("slurm.conf", hostlists.is_slurm, hostlists.read_slurm),
     ImportFormat("conman.conf", hostlists.is_conman, hostlists.read_conman),
     ImportFormat("xCAT stanzas", xcat.is_stanza, xcat.read_stanza),
@@ -170,7 +172,7 @@ def read_machines_of_files(
                 found += _read_and_note_includes(sources[-1], paths, notes, progress)
             found += (machine for read in notes.deferred_readers for machine in read())
         address_accounting.report_unread_addresses(found, notes)
-        return found
+        return with_jump_users(found)
     except RangeLimitError as error:
         source = next((each for each in reversed(sources) if error.pattern in each.text), sources[-1])
         at = source.text.find(error.pattern)

@@ -74,22 +74,33 @@ _WITHOUT_NIXPKGS_NIX: Final = """
       [ (module.config or module) ]
       ++ b.concatMap (flatten (depth + 1)) (if withImports then tried [ ] (module.imports or [ ]) else [ ])
     else [ ];
-  definitions = priority: path: given: let x = tried null given; kind = x._type or ""; in
+  absent = { _type = "absent"; };
+  definitions = priority: path: given: let x = tried absent given; kind = x._type or ""; in
     if kind == "override" then definitions x.priority path x.content
     else if kind == "if" then (if tried false x.condition then definitions priority path x.content else [ ])
     else if kind == "merge" then b.concatMap (definitions priority path) x.contents
-    else if x == null then [ ]
+    else if kind == "absent" then [ ]
     else if path == [ ] then [ { inherit priority x; } ]
-    else definitions priority (b.tail path) (x.${b.head path} or null);
+    else definitions priority (b.tail path) (x.${b.head path} or absent);
   merged = key: let
     all = b.concatMap (definitions 100 [ "deployment" key ]) (b.concatMap (flatten 0) modules);
     best = map (each: each.x) (b.filter (each: b.all (other: each.priority <= other.priority) all) all);
     last = b.elemAt best (b.length best - 1);
-  in if best == [ ] then null else if b.all b.isList best then b.concatLists best else last;
-  config.deployment = b.mapAttrs (key: _: merged key)
-    { targetHost = 0; targetUser = 0; targetPort = 0; tags = 0; sshOptions = 0; buildOnTarget = 0;
-      privilegeEscalationCommand = 0; };
+  in if best == [ ] then [ ] else [ { name = key; value = if b.all b.isList best then b.concatLists best else last; } ];
+  config.deployment = b.listToAttrs (b.concatMap merged
+    [ "targetHost" "targetUser" "targetPort" "tags" "sshOptions" "buildOnTarget" "privilegeEscalationCommand" ]);
 """
+
+
+NULL_SETTINGS_OPTION: Final = "nullDeploymentSettings"
+
+
+def with_null_settings(function: str) -> str:
+    """Extend a Nix function that returns a configuration, so that `NULL_SETTINGS_OPTION` tells null from absent."""
+    return f"""(value: let config = {function} value; in config // {{
+      {NULL_SETTINGS_OPTION} = builtins.filter (key: config.deployment.${{key}} or "" == null)
+        [ "targetHost" "targetUser" ];
+    }})"""
 
 
 def node_config_function(name: str) -> str:

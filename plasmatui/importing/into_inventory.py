@@ -12,10 +12,11 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.hostnames import canonical_host
+from plasmatui.base.hostnames import canonical_host, is_same_host
 from plasmatui.importing import values, write
 from plasmatui.importing.dropped_addresses import report_unwritten_addresses
 from plasmatui.importing.machine import ImportNotes, ListedMachine
+from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.checks import HOMES
 from plasmatui.inventory.fields import Problems, Section
 from plasmatui.inventory.inventory import Inventory
@@ -75,6 +76,9 @@ def plan_inventory_edit(
             _without_taken_values(machine, node_name, owners, bmc_key_by_endpoint, notes), inventory, notes
         )
         fields = write.node_fields(machine, login, references)
+        fields.pop("ssh", None)
+        if ssh := _new_ssh_fields(machine, node_name, inventory, notes):
+            fields["ssh"] = ssh
         if not node_name:
             added[machine.name] = {**fields, **(extra_fields or {}).get(machine.name, {})}
             continue
@@ -106,6 +110,36 @@ def plan_inventory_edit(
     for file in [file for file in references.password_by_file if flow({"file": portable(file, folder)}) not in written]:
         del references.password_by_file[file]
     return editor.edit(), references
+
+
+def _new_ssh_fields(
+    machine: ListedMachine, node_name: str, inventory: Inventory, notes: ImportNotes
+) -> dict[str, Value]:
+    """Return the machine's `ssh`, without what would change where a node is reached.
+
+    `node_name`: of the machine in the inventory, or "" if it is new.
+    """
+    fields = write.ssh_fields(machine, inventory.ssh.port or DEFAULT_SSH_PORT)
+    node = inventory.nodes.get(node_name)
+    own_ip = node.production_ip or node.provisioning_ip if node else ""
+    if own_ip and (not machine.ssh.address or machine.ssh.address == own_ip):
+        fields.pop("address", None)
+    if entry := inventory.ssh_entries.get(node_name):
+        kept = {"port": entry.port or inventory.ssh.port, "user": entry.user or inventory.ssh.user}
+        kept |= {"key": entry.key or inventory.ssh.key, "jump": entry.jump or inventory.ssh.jump}
+        if differing := [f"ssh.{key} {fields[key]}" for key in kept if fields.get(key, kept[key]) != kept[key]]:
+            notes.add_question(
+                machine.place, f"{node_name}: found {', '.join(differing)}, but it has its own `ssh`: kept"
+            )
+        return {}
+    for owner, other in inventory.ssh_entries.items() if "address" in fields else ():
+        is_same_way = (other.port, other.jump) == (fields.get("port"), fields.get("jump", ""))
+        if is_same_way and is_same_host(other.address, str(fields["address"])):
+            notes.add_question(
+                machine.place, f"{machine.name}: {other.address} is {owner}'s in the inventory already: it is skipped"
+            )
+            return {key: value for key, value in fields.items() if key != "address"}
+    return fields
 
 
 def _with_redfish_by_default(machine: ListedMachine) -> ListedMachine:
@@ -197,10 +231,13 @@ def _without_taken_values(
         endpoint = _bmc_key(bmc.address, bmc.port, "")
         similar = endpoint if bmc.system or node_name else bmc_key_by_endpoint.get(endpoint, endpoint)
         bmc = bmc if is_free(_bmc_key(bmc.address, bmc.port, bmc.system)) and is_free(similar) else None
+    # With a port or a jump host of its own, a login may share its address.
+    is_login_taken = machine.ssh.port is None and not machine.ssh.jump and not is_free(machine.ssh.address)
     return replace(
         machine,
         macs=tuple(filter(is_free, machine.macs)),
         bmc=bmc,
+        ssh=replace(machine.ssh, address="") if is_login_taken else machine.ssh,
         ip=machine.ip if is_free(machine.ip) else "",
         provisioning_ip=machine.provisioning_ip if is_free(machine.provisioning_ip) else "",
         production_ip=machine.production_ip if is_free(machine.production_ip) else "",

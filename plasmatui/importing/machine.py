@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
+from plasmatui.base.hostnames import canonical_host
+from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.secrets import Secret
-from plasmatui.inventory.text.splice import Value
 
 
 @dataclass(frozen=True)
@@ -35,17 +36,45 @@ class ListedBmc:
 
 
 @dataclass(frozen=True)
+class SshEndpoint:
+    """Where a login arrives. `route`: its jump hosts or its proxy command."""
+
+    host: str
+    port: int = DEFAULT_SSH_PORT
+    route: str = ""
+
+
+@dataclass(frozen=True)
+class ListedSsh:
+    """How a list says that a machine is reached, with the keys of a node's `ssh`.
+
+    Attributes:
+        alias_of: where the user's own ssh_config leads, if the login is left to it.
+        default_user: that file's `User` for all hosts, which the engine takes only for a node without an address.
+        omissions: what else the login needs, for which an inventory has no key.
+    """
+
+    address: str = ""
+    port: int | None = None
+    user: str = ""
+    key: str = ""
+    jump: str = ""
+    sudo: str = ""
+    alias_of: SshEndpoint | None = None
+    default_user: str = ""
+    omissions: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
 class NixosDetails:
     """What a flake says about a machine.
 
     Attributes:
         flake: its reference; "" for a hive outside a flake. attribute: of the machine's configuration.
-        ssh: the node's own `ssh`.
     """
 
     flake: str
     attribute: tuple[str, ...]
-    ssh: dict[str, Value]
     tags: tuple[str, ...]
     disks: tuple[str, ...]
 
@@ -63,6 +92,7 @@ class ListedMachine:
         id: its identifier in other files of the same tool. An entry with an id but no name describes the machine with
             this id.
         proves_existence: False if the entry adds data, but does not prove that the machine exists.
+        full_name: its name in DNS, at which it is reached if it has no other address.
     """
 
     name: str
@@ -78,6 +108,30 @@ class ListedMachine:
     id: str = ""
     proves_existence: bool = True
     nixos: NixosDetails | None = None
+    ssh: ListedSsh = ListedSsh()
+    full_name: str = ""
+
+    @property
+    def system_ip(self) -> str:
+        """The IP address at which its installed system is reached without `ssh.address`."""
+        return self.production_ip or self.provisioning_ip or self.ip
+
+    @property
+    def ssh_endpoint(self) -> SshEndpoint | None:
+        """Where a login to it arrives; None if it has no address."""
+        if self.ssh.alias_of:
+            return self.ssh.alias_of
+        host = self.ssh.address or self.system_ip or self.full_name
+        return SshEndpoint(canonical_host(host), self.ssh.port or DEFAULT_SSH_PORT, self.ssh.jump) if host else None
+
+    def without_ip(self, address: str) -> ListedMachine:
+        """Return the machine without one of its IP addresses."""
+        return replace(
+            self,
+            ip="" if self.ip == address else self.ip,
+            provisioning_ip="" if self.provisioning_ip == address else self.provisioning_ip,
+            production_ip="" if self.production_ip == address else self.production_ip,
+        )
 
 
 @dataclass(frozen=True)

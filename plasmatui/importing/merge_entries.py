@@ -9,9 +9,9 @@ from dataclasses import replace
 from typing import Final
 
 from plasmatui.base.hostnames import canonical_host
-from plasmatui.importing import values, write
+from plasmatui.importing import merge_logins, values, write
 from plasmatui.importing.dropped_addresses import report_unwritten_addresses
-from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
+from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine, ListedSsh
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.values import NAME
 from plasmatui.units import join_first_few
@@ -58,8 +58,11 @@ def join_entries(all_entries: Iterable[ListedMachine], notes: ImportNotes) -> li
                 notes.add_remark(
                     f"{same_machine[0].place}: {same_machine[0].name} is called {name}: a host's name has no _"
                 )
-            machines.append(replace(_merge_entries(name, same_machine, notes), name=name))
+            machine = replace(_merge_entries(name, same_machine, notes), name=name)
+            machines.append(merge_logins.with_merged_login(machine, same_machine, notes))
+    machines = merge_logins.resolve_shared_ssh_addresses(merge_logins.without_aliases(machines, notes), notes)
     machines = _remove_duplicate_values(machines, notes)
+    merge_logins.report_login_omissions(machines, notes)
     for what, lacking in (
         (
             "verification of the BMC's certificate, as the list says (plasmatui pin fixes that)",
@@ -199,10 +202,11 @@ def _merge_bmc_entries(
             continue
         names.setdefault(owner, values.to_valid_host_name(owner.partition(".")[0]))
         if not certain and owner in sure:  # another card of the machine, not its BMC
-            result.append(replace(part, name=owner, proves_existence=False))
+            result.append(replace(part, name=owner, proves_existence=False, ssh=ListedSsh(), full_name=""))
             continue
         taken[part.name] = owner
-        address = part.ip or part.provisioning_ip or part.production_ip
+        stated_name = "" if part.ssh.address == part.name else part.ssh.address
+        address = part.ip or part.provisioning_ip or part.production_ip or stated_name
         bmc = part.bmc or (ListedBmc(address=address) if address else None)
         result.append(ListedMachine(name=owner, place=part.place, bmc=bmc, bmc_macs=part.macs + part.bmc_macs))
     if taken:
@@ -269,6 +273,7 @@ def _merge_entries(name: str, same_machine: Sequence[ListedMachine], notes: Impo
     bmcs = [part.bmc for part in same_machine if part.bmc]
     merged = replace(
         first,
+        proves_existence=any(part.proves_existence for part in same_machine),
         nixos=next((part.nixos for part in same_machine if part.nixos), None),
         macs=tuple(dict.fromkeys(mac for part in same_machine for mac in part.macs)),
         bmc_macs=tuple(dict.fromkeys(mac for part in same_machine for mac in part.bmc_macs)),
@@ -356,12 +361,7 @@ def _remove_address_of_bmc(machine: ListedMachine, notes: ImportNotes) -> Listed
     notes.add_question(
         machine.place, f"{machine.name}: {address} is given to the BMC and to the system: the BMC has it"
     )
-    return replace(
-        machine,
-        ip="" if machine.ip == address else machine.ip,
-        provisioning_ip="" if machine.provisioning_ip == address else machine.provisioning_ip,
-        production_ip="" if machine.production_ip == address else machine.production_ip,
-    )
+    return machine.without_ip(address)
 
 
 def _identifying_values(machine: ListedMachine) -> set[str]:

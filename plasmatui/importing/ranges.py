@@ -150,6 +150,7 @@ def expand_machine_range(
             provisioning_ip=addresses_by_role["provisioning_ip"][index],
             production_ip=addresses_by_role["production_ip"][index],
             unit=first + index if first else None,
+            full_name=machine.full_name.replace(machine.name, name),
         )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
@@ -19,7 +19,7 @@ from plasmatui.importing.documents import (
     scalar_at,
 )
 from plasmatui.importing.files import SourceFile
-from plasmatui.importing.machine import ImportNotes, ListedMachine
+from plasmatui.importing.machine import ImportNotes, ListedMachine, ListedSsh
 from plasmatui.importing.tables.layout import rack_of_heading_row
 from plasmatui.importing.tables.rows import machines_of_sheet
 from plasmatui.importing.tables.text_tables import MAX_CELL_CHARS, Sheet, SheetRow
@@ -33,16 +33,19 @@ _IPMI_PORT: Final = "623"
 
 
 def machines_of_records(
-    source: SourceFile, records: Sequence[tuple[str, MappingValue]], notes: ImportNotes
+    source: SourceFile,
+    records: Sequence[tuple[str, MappingValue]],
+    notes: ImportNotes,
+    login_by_name: Mapping[str, ListedSsh] | None = None,
 ) -> list[ListedMachine]:
-    """Return the machines of named records."""
+    """Return the machines of named records. `login_by_name`: as for `machines_of_sheet`."""
     rows = [(name, record.line, dict(_flatten_scalars("", record, 0))) for name, record in records]
     titles = list(dict.fromkeys(title for _, _, row in rows for title in row if title != NAME_KEY))[:_MAX_KEYS]
     cells = [
         SheetRow(source.place_of_line(line), (name, *(row.get(title, "") for title in titles)))
         for name, line, row in rows
     ]
-    return machines_of_sheet(Sheet("", tuple(cells)), notes, source.name, titles=[NAME_KEY, *titles])
+    return machines_of_sheet(Sheet("", tuple(cells)), notes, source.name, [NAME_KEY, *titles], login_by_name)
 
 
 def _flatten_scalars(title: str, item: DocumentValue, depth: int) -> Iterator[tuple[str, str]]:

@@ -62,6 +62,10 @@ WORDS_BY_CONCEPT: Final = {
         状態 상태""",
     "driver": """protocol protokoll driver power_type pm_type method protocole protocolo""",
     "port": """port""",
+    "ssh": """ssh ansible""",
+    "jump": """jump jumphost jumpbox proxyjump bastion sprungserver 跳板机 踏み台""",
+    "key": """key keyfile keypath identity identityfile""",
+    "domain": """domain domane dominio domaine""",
     "place": """location standort lage place lieu emplacement ubicacion posizione localizacao locatie umisteni
         位置 設置場所 场所 расположение""",
 }
@@ -80,7 +84,7 @@ IGNORED_COLUMN_TITLES: Final = """gateway gw netmask mask subnetmask netzmaske d
 
 FURTHER_TITLE_WORDS: Final = """baremetal inventory data results items all id no nr vlan network netz netzwerk subnet
     site
-    location standort domain cluster cpu ram memory disk disks lan os enabled label manufacturer vendor hersteller
+    location standort cluster cpu ram memory disk disks lan os enabled label manufacturer vendor hersteller
     group groups gruppe tags tag date datum 子网 サブネット 서브넷"""
 """Further words that occur in column titles."""
 

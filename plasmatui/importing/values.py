@@ -78,6 +78,11 @@ def is_host_name(text: str) -> bool:
     return len(text) <= 253 and _HOST_NAME_RE.fullmatch(text) is not None and not re.fullmatch(r"[0-9.]+", text)
 
 
+def is_full_name(text: str) -> bool:
+    """Whether a text is a host name with a domain."""
+    return re.search(r"\.[A-Za-z][A-Za-z0-9-]+\.?$", text) is not None and is_host_name(text)
+
+
 def parse_bmc(text: str, base: ListedBmc | None = None) -> ListedBmc | None:
     """Return a BMC from an address, a host name or a URL, with the other settings from `base`.
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from plasmatui.importing import values
 from plasmatui.importing.machine import ListedBmc, ListedMachine, NixosDetails
+from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.text.splice import Value, block_lines, flow, scalar
 from plasmatui.paths import make_private, portable
 from plasmatui.units import join_first_few
@@ -205,11 +206,28 @@ def node_fields(machine: ListedMachine, login: SharedBmcLogin, references: Passw
         found["rack"] = rack
     if machine.unit:
         found["unit"] = machine.unit
+    if ssh := ssh_fields(machine):
+        found["ssh"] = ssh
     return found | _nixos_fields(machine.name, machine.nixos) if machine.nixos else found
 
 
+def ssh_fields(machine: ListedMachine, default_port: int = DEFAULT_SSH_PORT) -> dict[str, Value]:
+    """Return a node's own `ssh`, without the address and the port that it has anyway."""
+    ssh = machine.ssh
+    address = ssh.address or ("" if machine.system_ip else machine.full_name)
+    found: dict[str, Value] = {
+        "address": "" if address == machine.system_ip else address,
+        "port": ssh.port if ssh.port not in (None, default_port) else "",
+        "user": ssh.user or (ssh.default_user if address or machine.system_ip else ""),
+        "key": ssh.key,
+        "jump": ssh.jump,
+        "sudo": ssh.sudo,
+    }
+    return {key: value for key, value in found.items() if value}
+
+
 def _nixos_fields(name: str, nixos: NixosDetails) -> dict[str, Value]:
-    found: dict[str, Value] = {"ssh": nixos.ssh, "tags": list(nixos.tags), "disks": list(nixos.disks)}
+    found: dict[str, Value] = {"tags": list(nixos.tags), "disks": list(nixos.disks)}
     if nixos.attribute not in ((), ("nixosConfigurations", name)):
         found["configuration"] = ".".join(
             part if re.fullmatch(r"[\w-]+", part) else f'"{part}"' for part in nixos.attribute

@@ -15,17 +15,32 @@ from tests.support.realnix import private_nix, write_flake
 
 pytestmark = [pytest.mark.lab, pytest.mark.needs("nix", "ssh")]
 
+LIBRARY = """
+  system = config: { inherit config; };
+  package = name: inputs: derivation { inherit name inputs; system = "x86_64-linux"; builder = "/bin/sh"; };
+  nixos = host: variant: system {
+    networking = { hostName = host; domain = "example.org"; };
+    system.build.toplevel = package "nixos-system-${host}-26.05" variant;
+  };
+  activate = { config }: let base = config.system.build.toplevel; in
+    package "activatable-${base.name}" [ base ] // { paths = [ base ]; };
+  deploying = address: name: {
+    hostname = address; sshUser = "root"; profiles.system.path = activate self.nixosConfigurations.${name};
+  };
+"""
+"""`activate` is a `buildEnv` around the system, as `activate.nixos` of deploy-rs is."""
+
 
 @pytest.fixture
 def imported(tmp_path, monkeypatch):
     """Returns the exit code, the nodes and the notes for a flake with these outputs."""
     private_nix(tmp_path, monkeypatch)
     monkeypatch.setenv("HOME", str(tmp_path))
-    (tmp_path / "ssh_config").write_text("Host known\n  HostName 192.0.2.9\n")
+    (tmp_path / "ssh_config").write_text("Host known\n  HostName 192.0.2.9\nHost web.*\n  User ann\n")
     monkeypatch.setenv("PLASMATUI_SSH_CONFIG", str(tmp_path / "ssh_config"))
 
     def run(outputs, *more, name="f"):
-        write_flake(tmp_path / "f", f"let system = config: {{ inherit config; }}; in {{ {outputs} }}")
+        write_flake(tmp_path / "f", f"let {LIBRARY} in {{ {outputs} }}")
         argv = [sys.executable, "-m", "plasmatui", "import", name, *more]
         done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True)
         if "--into" in more or not done.stdout:
@@ -93,11 +108,11 @@ def test_colmena_hive(imported):
         """nixosConfigurations.web = system { };
         colmenaHive.nodes.web = system { deployment = {
           targetHost = "web.example.org"; targetUser = "deploy"; targetPort = 2200; tags = [ "edge" ];
-          sshOptions = [ "-o" "ProxyJump=gate" ]; keys.token.text = abort "a secret was read";
+          sshOptions = [ "-o" "ProxyJump=ops@gate" ]; keys.token.text = abort "a secret was read";
           privilegeEscalationCommand = [ "doas" "--" ];
         }; };"""
     )
-    ssh = {"address": "web.example.org", "port": 2200, "user": "deploy", "jump": "gate", "sudo": "doas"}
+    ssh = {"address": "web.example.org", "port": 2200, "user": "deploy", "jump": "ops@gate", "sudo": "doas"}
     assert nodes == {"web": {"ssh": ssh, "tags": ["edge"], "configuration": "colmenaHive.nodes.web"}}
 
 
@@ -147,33 +162,75 @@ def test_hive_of_functions_and_paths_is_evaluated_without_its_nixpkgs(tmp_path, 
 
 
 def test_deploy_rs_nodes(imported):
-    _, nodes, notes = imported(
-        """nixosConfigurations = { a = system { }; b = system { networking.hostName = "bravo"; }; };
+    code, nodes, notes = imported(
+        """nixosConfigurations = { a = nixos "a" ""; b = nixos "bravo" ""; };
         deploy = {
-          sshUser = "deploy"; sshOpts = [ "-J" "gate" "-A" ];
-          nodes.a = { hostname = "192.0.2.1"; sshOpts = [ "-p 2222" ]; profiles.system.sshUser = "ci"; };
-          nodes.a.sudo = "doas -u";
-          nodes.other = {
-            hostname = "b.example.org";
-            profiles.system.path = { name = "activatable-nixos-system-bravo-26.05.1"; outPath = abort "built"; };
-          };
-          nodes.mac.hostname = "mac.example.org";
+          sshUser = "deploy"; sshOpts = [ "-J" "ops@gate" "-A" "-p" "22" ];
+          nodes.a = { hostname = "192.0.2.1"; sshOpts = [ "-p 2222" ]; sudo = "doas -u"; };
+          nodes.a.profiles.home = { sshUser = "ann"; path = package "activatable-home-manager-generation" [ ]; };
+          nodes.a.profiles.main = { sshUser = "ci"; path = activate self.nixosConfigurations.a; };
+          nodes.other = { hostname = "b.example.org"; profiles.system.path = activate self.nixosConfigurations.b; };
+          nodes.mac = { hostname = "mac.example.org"; profiles.system.path = package "activatable-darwin" [ ]; };
         };"""
     )
+    assert code == 0
     assert nodes == {
-        "a": {"ssh": {"address": "192.0.2.1", "port": 2222, "user": "ci", "jump": "gate", "sudo": "doas"}},
-        "b": {"ssh": {"address": "b.example.org", "user": "deploy", "jump": "gate"}},
+        "a": {"ssh": {"address": "192.0.2.1", "port": 2222, "user": "ci", "jump": "ops@gate", "sudo": "doas"}},
+        "b": {"ssh": {"address": "b.example.org", "user": "deploy", "jump": "ops@gate"}},
     }
-    assert "ignored: -A" in notes
+    assert "none of its profiles is a NixOS system" in notes
+
+
+def test_each_deploy_rs_node_gets_the_system_that_its_profile_wraps(imported):
+    code, nodes, _ = imported(
+        """nixosConfigurations = {
+          web = nixos "web" "test"; web-prod = nixos "web" ""; web-vm = nixos "web" "vm"; worker = nixos "worker" "";
+        };
+        deploy.nodes = {
+          web = deploying "192.0.2.1" "web-prod";
+          w1 = deploying "192.0.2.2" "worker"; w2 = deploying "192.0.2.3" "worker";
+        };"""
+    )
+    found = {name: (node.get("production_ip"), node.get("configuration")) for name, node in nodes.items()}
+    assert (code, nodes["web-vm"]) == (0, {})
+    assert found == {
+        "web": ("192.0.2.1", "nixosConfigurations.web-prod"),
+        "web-vm": (None, None),
+        "w1": ("192.0.2.2", "nixosConfigurations.worker"),
+        "w2": ("192.0.2.3", "nixosConfigurations.worker"),
+    }
+
+
+def test_deploy_rs_node_whose_system_is_not_among_the_configurations_is_named_and_skipped(imported):
+    code, nodes, notes = imported(
+        """nixosConfigurations = { web = nixos "web" ""; db = nixos "db" ""; };
+        deploy.nodes.web = { hostname = "192.0.2.1"; profiles.system.path = activate (nixos "web" "extended"); };"""
+    )
+    assert (code, list(nodes)) == (3, ["db"])
+    assert "web at 192.0.2.1 is skipped" in notes
+
+
+def test_null_settings_of_colmena_are_not_its_defaults(imported):
+    code, nodes, notes = imported(
+        """colmena = {
+          laptop.deployment.targetHost = null;
+          web.deployment = { targetHost = "web.example.org"; targetUser = null; };
+        };
+        nixosConfigurations = { laptop = nixos "laptop" ""; web = nixos "web" ""; };"""
+    )
+    assert nodes == {"laptop": {"ssh": {"user": "root"}}, "web": {"ssh": {"address": "web.example.org", "user": "ann"}}}
+    assert code == 3
+    assert "targetHost is null" in notes
 
 
 def test_container_is_a_node_if_something_deploys_to_it(imported):
     _, nodes, notes = imported(
         """nixosConfigurations = let container = system { boot.isContainer = true; }; in {
-          inner = container; known = container; pushed = container;
+          inner = container; known = container;
+          pushed = system ((nixos "pushed" "").config // { boot.isContainer = true; });
         };
         colmenaHive.nodes.mail = system { boot.isContainer = true; deployment.targetHost = "mail.example.org"; };
-        deploy.nodes.pushed.hostname = "192.0.2.1";"""
+        deploy.nodes.pushed = deploying "192.0.2.1" "pushed";"""
     )
     assert sorted(nodes) == ["known", "mail", "pushed"]
     assert "a container without an address" in notes
@@ -195,6 +252,30 @@ def test_clan_inventory_wins_over_the_option(imported, output):
         "a": {"ssh": {"address": "a.example.org", "port": 2222, "user": "ops"}},
         "b": {"ssh": {"address": "b.example.org", "user": "root"}},
     }
+
+
+def test_clan_networks_come_before_the_default_target(imported):
+    code, nodes, notes = imported(
+        """nixosConfigurations = builtins.mapAttrs (name: _: system {
+          clan.core.networking.targetHost = "root@${name}.clan";
+        }) { a = 0; b = 0; c = 0; };
+        clan.inventory.machines.a.deploy.targetHost = "ssh://a.example.org?ProxyJump=ops@gate&IdentityFile=~/key";
+        clan.exports = {
+          "clan-core/internet:internet::".networking.priority = 2000;
+          "clan-core/internet:internet:default:a".peer.hosts = [ { plain = "192.0.2.1"; } ];
+          "clan-core/internet:internet:default:b".peer = { hosts = [ { plain = "192.0.2.2"; } ]; port = 2222; };
+          "clan-core/wireguard:vpn::".networking.priority = 1000;
+          "clan-core/wireguard:vpn:peer:b".peer.hosts = [ { plain = "198.51.100.2"; } ];
+          "clan-core/wireguard:vpn:peer:c".peer.hosts = [ { var.file = "address"; } ];
+        };"""
+    )
+    assert nodes == {
+        "a": {"ssh": {"address": "a.example.org", "user": "root", "key": "~/key", "jump": "ops@gate"}},
+        "b": {"ssh": {"address": "192.0.2.2", "port": 2222, "user": "root"}},
+        "c": {"ssh": {"address": "c.clan", "user": "root"}},
+    }
+    assert code == 3
+    assert "c: not imported: its address in clan's network vpn" in notes
 
 
 @pytest.mark.needs("git")
@@ -239,7 +320,8 @@ def test_flake_without_machines_is_refused(imported, outputs, why):
 
 def test_flake_file_that_does_not_evaluate_is_read_as_text(imported):
     code, nodes, notes = imported('deploy.nodes.a.hostname = "192.0.2.1"; b = unbound;', name="f/flake.nix")
-    assert (code, list(nodes)) == (0, ["a"])
+    assert (code, list(nodes)) == (3, ["a"])
+    assert "SSH user, port and options, which only nix can evaluate" in notes
     assert "unbound" in notes
 
 

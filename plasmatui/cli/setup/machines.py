@@ -32,7 +32,7 @@ from plasmatui.cli.site.discover import (
 from plasmatui.cli.verbose import run_traced, with_verbose_hint
 from plasmatui.importing.files import read_source
 from plasmatui.importing.formats import read_machines_of_files
-from plasmatui.importing.machine import ImportNotes, ListedMachine, UnreadableListError
+from plasmatui.importing.machine import ImportNotes, ListedMachine, ListedSsh, UnreadableListError
 from plasmatui.importing.merge_entries import common_domain_of, join_entries
 from plasmatui.importing.title_words import is_title
 from plasmatui.importing.tools.nixfiles import flake_at
@@ -291,13 +291,20 @@ def _import_machines(path: str) -> SetupMachines:
         found = read_machines_of_files((path,), notes, lambda text: print_note(sanitise(text)))
     except UnreadableListError as error:
         raise ValueError(str(error)) from None
-    machines = join_entries(found, notes)
+    machines = [_without_old_login(machine) for machine in join_entries(found, notes)]
     for text in (*notes.remarks, *notes.open_questions):
         print_note(sanitise(text))
     if not machines:
         raise ValueError(f"found no machine in {path}; plasmatui import has options to choose columns and formats")
     print_note(sanitise(f"found {fold(machine.name for machine in machines)}"))
     return SetupMachines(machines, common_domain_of(found), is_imported=True)
+
+
+def _without_old_login(machine: ListedMachine) -> ListedMachine:
+    """Remove the login of a machine that is to boot from the network, since its installer would be sought there."""
+    if machine.nixos or not (machine.macs or machine.bmc):
+        return machine
+    return replace(machine, ssh=ListedSsh(), full_name="")
 
 
 def _log_in_to_bmcs(

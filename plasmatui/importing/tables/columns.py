@@ -12,18 +12,21 @@ from plasmatui.importing import values
 from plasmatui.importing.machine import ImportNotes
 from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.tables.layout import UUID_RE, TableBlock
+from plasmatui.importing.tables.ssh_columns import SSH_ROLES, is_full_name_column, plain_login_columns, ssh_role_of
 from plasmatui.importing.tables.text_tables import SheetRow
 from plasmatui.importing.title_words import bmc_words_in, concepts_in, is_title, normalise_text
 
 COLUMN_ROLES: Final = (
     "name", "mac", "bmc", "ip", "provisioning_ip", "production_ip", "rack", "unit", "user", "password",
+    "ssh_user", "ssh_port",
 )  # fmt: skip
 """Roles that a column can be selected for."""
 
 _LABEL_BY_ROLE: Final = {
     "name": "name", "mac": "MAC address", "bmc": "BMC", "ip": "IP address", "provisioning_ip": "provisioning address",
     "production_ip": "production address", "rack": "rack", "unit": "rack unit", "user": "user of the BMC",
-    "password": "password of the BMC",
+    "password": "password of the BMC", "ssh_address": "SSH address", "ssh_user": "SSH user", "ssh_port": "SSH port",
+    "ssh_key": "SSH key", "jump": "jump host",
 }  # fmt: skip
 _EXPECTATION_BY_CONCEPTS: Final = {
     frozenset({"bmc"}): ("bmc", "addresses"),
@@ -108,11 +111,15 @@ def assign_column_roles(
             continue  # one of several cards in a record; the others of the row are not about it
         if role:
             columns_by_role.setdefault(role, []).append(column)
+    for column in columns_by_role.get("ssh_address", ()):
+        if column.fraction_matching(values.parse_ipv4) >= 0.5 and "ip" not in chosen:
+            columns_by_role["ip"] = sorted([*columns_by_role.get("ip", ()), column], key=lambda each: each.index)
     _resolve_bmc_name_columns(columns_by_role, chosen, notes, place)
     # Beside BMC_IP, ADMIN_IP is the system's address. Then ADMIN_MAC is the system's, too.
     manages_system = "bmc_mac" in columns_by_role or ("management" in columns_by_role and "bmc" in columns_by_role)
     _select_bmc_columns(columns_by_role, rows, notes, place, is_chosen_by_user="bmc" in chosen)
     _select_name_columns(columns_by_role, columns)
+    _select_ssh_columns(columns_by_role, columns, notes, place)
     _select_login_columns(columns_by_role, chosen, notes, place, order_matters=not first_column_is_name)
     for role in ("ip", "provisioning_ip", "production_ip") if first_column_is_name else ():
         # Each row is one machine here, so an address that many have is a setting of their group.
@@ -170,7 +177,13 @@ def _guess_role(column: TableColumn) -> str:
     if not column.cells:
         return ""
     if "password" in title_concepts:
-        return "password"
+        return "" if "ssh" in title_concepts else "password"
+    if role := ssh_role_of(column):
+        return role
+    if "jump" in title_concepts:
+        return ""
+    if title_concepts - {"name"} == {"domain"} and column.fraction_matching(values.is_full_name) >= 0.5:
+        return "domain"
     is_bmc_or_management = bool(title_concepts & {"bmc", "management"})
     macs = column.fraction_matching(values.macs_in)
     if (
@@ -404,6 +417,31 @@ def _report_missing_name_column(
     maybe = f"; {' or '.join(column.label for column in free[:5])} could be one" if free else ""
     example = (free[0].title or str(free[0].index + 1)) if free else "TITLE"
     notes.add_question(place, f"no column has the machines' names{maybe}: {_column_option_hint('name', repr(example))}")
+
+
+def _select_ssh_columns(
+    columns_by_role: ColumnsByRole, columns: Sequence[TableColumn], notes: ImportNotes, place: str
+) -> None:
+    """Add the columns for SSH whose titles do not name it."""
+    of_bmcs = [column for role in ("bmc", "bmc_host") for column in columns_by_role.get(role, ())]
+    full_names = [
+        column
+        for column in columns
+        if column not in of_bmcs
+        and is_full_name_column(column)
+        and column.fraction_matching(lambda cell: machine_name_of_bmc(cell) != cell.lower()) < 0.5
+    ]
+    if full_names:
+        columns_by_role["full_name"] = full_names
+    if "bmc" in columns_by_role:
+        return
+    has_ssh_column = any(role in columns_by_role for role in SSH_ROLES)
+    for role, column in plain_login_columns(columns, has_ssh_column=has_ssh_column).items():
+        columns_by_role.setdefault(role, [column])
+    if "ssh_user" not in columns_by_role and "name" in columns_by_role:
+        for column in [each for each in columns_by_role.get("user", ()) if "bmc" not in each.title_concepts][:1]:
+            hint = _column_option_hint("ssh_user", repr(column.title))
+            notes.add_remark(f"{place}: {column.label} is not taken for the SSH user; if it is, {hint}")
 
 
 def _select_login_columns(

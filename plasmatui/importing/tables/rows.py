@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from plasmatui.importing import values
 from plasmatui.importing.address_accounting import find_addresses
-from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
+from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine, ListedSsh
 from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.ranges import expand_addresses, expand_if_range, expand_machine_range
 from plasmatui.importing.tables.columns import ColumnsByRole, TableColumn, assign_column_roles, describe_column_roles
 from plasmatui.importing.tables.layout import TableBlock, find_table_blocks, rack_of_heading_row
+from plasmatui.importing.tables.ssh_columns import SSH_ROLES, parse_login_cells
 from plasmatui.importing.tables.text_tables import Sheet, SheetRow
 from plasmatui.importing.title_words import NON_MACHINE_KIND_RE, RETIRED_STATUS_RE, concepts_in, is_title
 from plasmatui.units import join_first_few
@@ -45,11 +46,13 @@ class _Table:
 
     Attributes:
         is_every_row_a_machine: every row is a machine, also without any data.
+        login_by_name: logins that the format has read by its own rules.
     """
 
     columns_by_role: ColumnsByRole
     rows: Sequence[SheetRow]
     is_every_row_a_machine: bool = False
+    login_by_name: Mapping[str, ListedSsh] = field(default_factory=dict)
 
     def cell(self, row: SheetRow, role: str) -> str:
         """Return the row's first non-empty cell in the columns of a role."""
@@ -75,12 +78,19 @@ class _Table:
         return names < macs and not (marked or own or self.is_every_row_a_machine)
 
 
-def machines_of_sheet(sheet: Sheet, notes: ImportNotes, origin: str, titles: Sequence[str] = ()) -> list[ListedMachine]:
+def machines_of_sheet(
+    sheet: Sheet,
+    notes: ImportNotes,
+    origin: str,
+    titles: Sequence[str] = (),
+    login_by_name: Mapping[str, ListedSsh] | None = None,
+) -> list[ListedMachine]:
     """Return the machines of all tables of a sheet.
 
     Args:
         origin: name of the sheet in notes.
         titles: of its columns, if all rows are machines and the first column contains their names.
+        login_by_name: the machines' logins, if they are not to be read from columns.
     """
     found: list[ListedMachine] = []
     for block in (
@@ -110,7 +120,7 @@ def machines_of_sheet(sheet: Sheet, notes: ImportNotes, origin: str, titles: Seq
             cells = (cell for column in columns if id(column) not in used for cell in column.cells)
             notes.explained_addresses.update(value for cell in cells for value, _ in find_addresses(cell))
         if "name" in roles:
-            table = _Table(roles, _fill_in_racks(block.rows, roles), is_every_row_a_machine=bool(titles))
+            table = _Table(roles, _fill_in_racks(block.rows, roles), bool(titles), login_by_name or {})
             machines = list(_machines_of_table(table, notes))
             found += machines
             if machines:  # else it is no table of machines, and what looks like a title may be a password
@@ -234,7 +244,7 @@ def _machines_of_table(table: _Table, notes: ImportNotes) -> Iterator[ListedMach
             previous_name = ""
             continue
         _report_struck_cells(table, row, machine, notes)
-        has_address = machine.macs or machine.bmc or machine.ip or machine.provisioning_ip or machine.production_ip
+        has_address = machine.macs or machine.bmc or machine.system_ip or machine.ssh.address
         if not has_address and not _may_be_a_name(machine.name):
             continue
         if not has_address and len(filled) < 2 and not table.is_every_row_a_machine:
@@ -326,7 +336,11 @@ def _report_invalid_cells(table: _Table, row: SheetRow, machine: ListedMachine, 
             (
                 role,
                 "an IP address",
-                lambda cell: values.first_ipv4_in(cell) or expand_addresses(cell, len(expand_if_range(machine.name))),
+                lambda cell: (
+                    values.first_ipv4_in(cell)
+                    or cell in (machine.full_name, machine.ssh.address)
+                    or expand_addresses(cell, len(expand_if_range(machine.name)))
+                ),
             )
             for role in ("ip", "provisioning_ip", "production_ip")
         ),
@@ -387,8 +401,9 @@ def _machine_of_row(table: _Table, row: SheetRow, heading_rack: str) -> ListedMa
         rack, number = values.parse_rack_and_unit(
             rack, ends_with_unit=any(column.has_rack_and_unit for column in table.columns_by_role.get("rack", ())[:1])
         )
+    name = _TRAILING_REMARK_RE.sub("", table.cell(row, "name"))
     return ListedMachine(
-        name=_TRAILING_REMARK_RE.sub("", table.cell(row, "name")),
+        name=name,
         place=row.place,
         macs=tuple(dict.fromkeys(mac for cell in table.cells(row, "mac") for mac in _parse_mac_cell(cell))),
         bmc_macs=tuple(mac for cell in table.cells(row, "bmc_mac") for mac in values.macs_in(cell)),
@@ -398,4 +413,16 @@ def _machine_of_row(table: _Table, row: SheetRow, heading_rack: str) -> ListedMa
         production_ip=values.first_ipv4_in(table.cell(row, "production_ip")),
         rack=rack,
         unit=number,
+        ssh=table.login_by_name.get(name) or parse_login_cells({role: table.cell(row, role) for role in SSH_ROLES}),
+        full_name=_full_name_of_row(table, row, name),
     )
+
+
+def _full_name_of_row(table: _Table, row: SheetRow, name: str) -> str:
+    """Return the machine's name in DNS: from a column of such names, or with the domain from its column."""
+    if full_name := next(filter(values.is_full_name, table.cells(row, "full_name")), ""):
+        return full_name
+    domain = table.cell(row, "domain")
+    if not domain or "." in name:
+        return ""
+    return domain if domain.startswith(f"{name}.") else f"{name}.{domain}"

@@ -11,6 +11,7 @@ import shlex
 from collections import defaultdict
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
+from pathlib import Path
 from typing import Final
 
 from plasmatui.importing import values
@@ -24,11 +25,17 @@ from plasmatui.importing.documents import (
     scalar_at,
 )
 from plasmatui.importing.files import SourceFile
-from plasmatui.importing.machine import ImportNotes, ListedMachine
+from plasmatui.importing.machine import ImportNotes, ListedMachine, ListedSsh
 from plasmatui.importing.merge_entries import is_bmc_name
 from plasmatui.importing.ranges import expand_names
 from plasmatui.importing.records import machine_name_in, machines_of_records
 from plasmatui.importing.title_words import NON_MACHINE_KIND_RE, concepts_in
+from plasmatui.importing.tools.ansible_logins import (
+    LOGIN_VARIABLES,
+    PASSWORD_VARIABLES,
+    login_of_host,
+    report_unread_login_files,
+)
 from plasmatui.inventory.ranges import fold
 
 _SECTION_HEADER_RE: Final = re.compile(r"\[([^\[\]:]+)(?::(vars|children|hosts))?\]\s*(?:[#;].*)?")
@@ -37,7 +44,7 @@ _VARIABLE_REFERENCE_RE: Final = re.compile(r"\{\{\s*(?:hostvars\[inventory_hostn
 _GROUP_KEYS: Final = frozenset(("hosts", "vars", "children"))
 _LETTER_RANGE_RE: Final = re.compile(r"(.*)\[([a-z]):([a-z])\](.*)")
 _HOST_ADDRESS_VARIABLE: Final = "ansible_host"
-"""The only variable of Ansible itself that describes the machine. `ansible_ssh_host` is its old name."""
+"""`ansible_ssh_host` is its old name."""
 
 
 @dataclass
@@ -185,12 +192,16 @@ def _machines_of_groups(source: SourceFile, groups: _GroupsByName, notes: Import
             for index, host in enumerate(hosts):
                 host_variables = records.setdefault(host, MappingValue())
                 host_variables.line = host_variables.line or own.line
+                if port := _split_port(pattern)[1]:
+                    host_variables.setdefault("ansible_port", ScalarValue(port, own.line))
                 for key, value in own.items():
                     host_variables[key] = _value_for_host_in_range(
                         source, pattern, key, value, index, len(hosts), notes
                     )
     host_names = {host.lower().partition(".")[0] for host in records}
     templates: dict[tuple[str, int], list[str]] = defaultdict(list)
+    logins: dict[str, ListedSsh] = {}
+    folder = Path(source.name).absolute().parent
     for host, host_variables in records.items():
         for name in member_of[host]:
             for key, value in groups[name].variables.items():
@@ -201,8 +212,10 @@ def _machines_of_groups(source: SourceFile, groups: _GroupsByName, notes: Import
             notes.skip_non_machine(host, source.place_of_line(host_variables.line), "it has ansible_connection=local")
         if values.is_ip_address(host):
             host_variables.setdefault(_HOST_ADDRESS_VARIABLE, ScalarValue(host, host_variables.line))
-        for unresolved in _resolve_templates(host, host_variables):
+        for unresolved in _resolve_templates(host, host_variables, folder):
             templates[unresolved].append(host)
+        logins[host] = login_of_host(host, host_variables, folder)
+        _remove_connection_variables(host_variables)
     for (key, line), hosts in templates.items():
         notes.add_question(
             source.place_of_line(line), f"{fold(hosts)}: {key} is a template that is not worked out here"
@@ -215,11 +228,24 @@ def _machines_of_groups(source: SourceFile, groups: _GroupsByName, notes: Import
             and all(NON_MACHINE_KIND_RE.search(name) for name in own_groups)
         ):
             notes.skip_non_machine(host, source.place_of_line(records[host].line), f"group {own_groups[0]}")
-    named = [
-        (host if not values.is_ip_address(host) else machine_name_in(host_variables) or host, host_variables)
-        for host, host_variables in records.items()
-    ]
-    return machines_of_records(source, named, notes)
+    report_unread_login_files(source, notes)
+    name_by_host = {host: _machine_name_of(host, host_variables) for host, host_variables in records.items()}
+    named = [(name_by_host[host], host_variables) for host, host_variables in records.items()]
+    return machines_of_records(source, named, notes, {name_by_host[host]: login for host, login in logins.items()})
+
+
+def _machine_name_of(host: str, host_variables: MappingValue) -> str:
+    return (machine_name_in(host_variables) or host) if values.is_ip_address(host) else host
+
+
+def _remove_connection_variables(host_variables: MappingValue) -> None:
+    """Remove what says how a host is reached, except for its IP address. Only Ansible's own variables decide that."""
+    for key in list(host_variables):
+        is_ip = key in (_HOST_ADDRESS_VARIABLE, "ansible_ssh_host") and values.parse_ipv4(
+            scalar_at(host_variables, key)
+        )
+        if concepts_in(key) & {"ssh", "jump"} and "bmc" not in concepts_in(key) and not is_ip:
+            del host_variables[key]
 
 
 def _groups_by_host(groups: _GroupsByName) -> dict[str, list[str]]:
@@ -256,10 +282,18 @@ def _group_precedence(name: str, group: _AnsibleGroup, parents: dict[str, list[s
     return depth, int(priority) if re.fullmatch("-?[0-9]{1,9}", priority) else 1, name
 
 
+def _split_port(pattern: str) -> tuple[str, str]:
+    """Split `web[01:10]:2222` or `[2001:db8::1]:2222` into hosts and port."""
+    if bracketed := re.fullmatch(r"\[([0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:]*)\]:([0-9]+)", pattern):
+        return bracketed[1], bracketed[2]
+    has_one_colon = re.sub(r"\[[^\[\]]*\]", "", pattern).count(":") == 1  # else it may be an IPv6 address
+    found = re.fullmatch(r"(.+):([0-9]+)", pattern) if has_one_colon else None
+    return (found[1], found[2]) if found else (pattern, "")
+
+
 def _expand_host_pattern(pattern: str) -> list[str]:
     """Expand `web[01:10]` or `db-[a:c]` to hosts, without a port."""
-    if re.sub(r"\[[^\[\]]*\]", "", pattern).count(":") == 1:  # else it may be an IPv6 address
-        pattern = re.sub(r"(?<=.):[0-9]+$", "", pattern)
+    pattern, _ = _split_port(pattern)
     if letters := _LETTER_RANGE_RE.fullmatch(pattern):
         return [f"{letters[1]}{chr(code)}{letters[4]}" for code in range(ord(letters[2]), ord(letters[3]) + 1)]
     try:
@@ -288,13 +322,14 @@ def _value_for_host_in_range(
     return ScalarValue(str(IPv4Address(first) + index), value.line)
 
 
-def _resolve_templates(host: str, host_variables: MappingValue) -> list[tuple[str, int]]:
-    """Resolve templates that refer to other variables, and remove Ansible's own variables.
+def _resolve_templates(host: str, host_variables: MappingValue, folder: Path) -> list[tuple[str, int]]:
+    """Resolve templates that refer to other variables, and remove those of Ansible's that are not about the login.
 
     Return the addresses that cannot be resolved: key and line.
     """
     known = {
         **host_variables,
+        "inventory_dir": ScalarValue(str(folder)),
         "inventory_hostname": ScalarValue(host),
         "inventory_hostname_short": ScalarValue(host.partition(".")[0]),
     }
@@ -321,7 +356,9 @@ def _resolve_templates(host: str, host_variables: MappingValue) -> list[tuple[st
         return ScalarValue()
 
     for key, value in list(host_variables.items()):
-        if key.startswith("ansible_") and key not in (_HOST_ADDRESS_VARIABLE, "ansible_ssh_host"):
+        if key in PASSWORD_VARIABLES:
+            continue
+        if key.startswith("ansible_") and key not in LOGIN_VARIABLES:
             del host_variables[key]
         else:
             host_variables[key] = resolve(key, value)

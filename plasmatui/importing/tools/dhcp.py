@@ -38,7 +38,7 @@ def read_dhcpd(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine
     """Read the hosts of a dhcpd.conf with their MAC addresses and IP addresses."""
     for host in _parse_dhcpd_hosts(source):
         macs: tuple[str, ...] = ()
-        ip = name = ""
+        ip = name = full_name = ""
         for words in host.statements:
             match [word.lower() for word in words[:2]]:
                 case ["hardware", "ethernet"]:
@@ -46,6 +46,7 @@ def read_dhcpd(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine
                 case ["fixed-address", _]:
                     ip = next((found for word in words[1:] if (found := values.parse_ipv4(word))), "")
                     if not ip:
+                        full_name = words[1]
                         notes.add_remark(
                             f"{source.place_of_line(host.line)}: "
                             f"the address of {words[1]} is in DNS or /etc/hosts, not here"
@@ -58,6 +59,7 @@ def read_dhcpd(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine
                 place=source.place_of_line(host.line),
                 macs=macs,
                 provisioning_ip=ip,
+                full_name=full_name,
             )
 
 

@@ -1,82 +1,22 @@
 """Read lists of host names.
 
-These are ssh_config(5), groups of ClusterShell, genders(3), slurm.conf(5), conman.conf(5), known_hosts(5) and
-RackTables.
+These are groups of ClusterShell, genders(3), slurm.conf(5), conman.conf(5), known_hosts(5) and RackTables.
 """
 
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterator
 from typing import Final
 
 from plasmatui.importing import values
 from plasmatui.importing.documents import DocumentValue, MappingValue, ScalarValue
 from plasmatui.importing.files import SourceFile
-from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
+from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine, ListedSsh
 from plasmatui.importing.ranges import expand_addresses, expand_if_range
 from plasmatui.importing.records import machines_of_records
+from plasmatui.importing.ssh_logins import parse_destination, parse_login
 from plasmatui.importing.title_words import NON_MACHINE_KIND_RE, concepts_in
-
-# --- ssh_config(5) ----------------------------------------------------------------------------------------------------
-
-_SSH_SETTING_RE: Final = re.compile(r"\s*([A-Za-z]+)(?:\s*=\s*|\s+)(\S.*?)\s*")
-_SSH_KEYWORD_RE: Final = re.compile(
-    r"(?im)^[ \t]*(?:HostName|User|Port|ProxyJump|ProxyCommand|IdentityFile|ForwardAgent|ServerAlive\w+)[ \t=]+\S"
-)
-
-
-def is_ssh_config(source: SourceFile) -> bool:
-    """Whether a text is the configuration of an SSH client."""
-    hosts = re.search(r"(?im)^[ \t]*Host[ \t=]+[^\s,;|]+(?:[ \t]+[^\s,;|]+)*[ \t]*$", source.text)
-    return hosts is not None and _SSH_KEYWORD_RE.search(source.text, hosts.end()) is not None
-
-
-def read_ssh_config(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
-    """Read the hosts with their addresses.
-
-    Together with other lists they only add addresses, since not every host is a machine.
-    """
-    names: list[str] = []
-    block_line = 0
-    settings: dict[str, str] = {}
-    for number, line in enumerate([*source.text.split("\n"), "Match end"], 1):
-        setting = None if line.lstrip().startswith("#") else _SSH_SETTING_RE.fullmatch(line)
-        if setting is None:
-            continue
-        key = setting[1].lower()
-        if key not in ("host", "match"):
-            settings.setdefault(key, setting[2].split()[0].strip('"'))
-            continue
-        yield from _machines_of_ssh_block(names, settings, source.place_of_line(block_line), notes)
-        names, settings, block_line = _literal_host_names(setting[2]) if key == "host" else [], {}, number
-
-
-def _literal_host_names(text: str) -> list[str]:
-    try:
-        found = shlex.split(text, comments=True)
-    except ValueError:
-        found = text.split()
-    return [name for name in found if not set("*?!") & set(name)]
-
-
-def _machines_of_ssh_block(
-    names: list[str], settings: dict[str, str], place: str, notes: ImportNotes
-) -> Iterator[ListedMachine]:
-    """Return the machine that the names stand for. Without an address of its own, each name is a machine."""
-    address = settings.get("hostname", "")
-    if settings.get("user") == "git":
-        for name in names:
-            notes.skip_non_machine(name, place, "user git")
-    elif names and address and "%" not in address:
-        name = next((name for name in names if not values.is_ip_address(name)), names[0])
-        if not values.parse_ipv4(address):
-            notes.add_remark(f"{place}: the address of {name} is in DNS or /etc/hosts, as {address}")
-        yield ListedMachine(name, place, ip=values.parse_ipv4(address), proves_existence=False)
-    else:
-        yield from (ListedMachine(name, place, ip=values.parse_ipv4(name), proves_existence=False) for name in names)
-
 
 # --- groups of ClusterShell -------------------------------------------------------------------------------------------
 
@@ -148,6 +88,7 @@ def read_genders(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
 
 _SLURM_NODE_LINE_RE: Final = re.compile(r"(?i)\s*NodeName\s*=\s*(?!DEFAULT\b)(\S+)(.*)")
 _SLURM_NODE_ADDRESS_RE: Final = re.compile(r"(?i)\sNodeAddr\s*=\s*(\S+)")
+_SLURM_HOST_NAME_RE: Final = re.compile(r"(?i)\sNodeHostname\s*=\s*(\S+)")
 _CONMAN_CONSOLE_RE: Final = re.compile(r"""(?i)\s*CONSOLE\s+name="([^"]+)"\s+dev="ipmi:([^"]+)".*""")
 
 
@@ -160,11 +101,22 @@ def read_slurm(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     """Read the nodes with their addresses."""
     for number, line in enumerate(source.text.split("\n"), 1):
         if match := _SLURM_NODE_LINE_RE.fullmatch(line.partition("#")[0]):
-            names = [name for part in _NODESET_PART_RE.findall(match[1]) for name in expand_if_range(part)]
+            names = _expand_slurm_list(match[1])
             address_match = _SLURM_NODE_ADDRESS_RE.search(match[2])
             addresses = expand_addresses(address_match[1], len(names)) if address_match else []
-            for name, address in zip(names, addresses or [""] * len(names), strict=True):
-                yield ListedMachine(name, source.place_of_line(number), ip=address)
+            host_match = address_match or _SLURM_HOST_NAME_RE.search(match[2])
+            hosts = _expand_slurm_list(host_match[1]) if host_match and not addresses else []
+            for index, name in enumerate(names):
+                yield ListedMachine(
+                    name,
+                    source.place_of_line(number),
+                    ip=addresses[index] if addresses else "",
+                    ssh=parse_login(address=hosts[index] if len(hosts) == len(names) else ""),
+                )
+
+
+def _expand_slurm_list(text: str) -> list[str]:
+    return [name for part in _NODESET_PART_RE.findall(text) for name in expand_if_range(part)]
 
 
 def is_conman(source: SourceFile) -> bool:
@@ -196,20 +148,23 @@ def is_known_hosts(source: SourceFile) -> bool:
 
 def read_known_hosts(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read names and addresses from SSH's known_hosts. Together with other lists they only add addresses."""
-    hashed = 0
-    for number, line in enumerate(source.text.split("\n"), 1):
-        found = _KNOWN_HOSTS_LINE_RE.fullmatch(line)
-        if found is None:
-            continue
-        hashed += found[1].startswith("|")
-        hosts = [
-            re.sub(r"^\[(.*)\]:[0-9]+$", r"\1", each) for each in found[1].split(",") if not set("|*?!") & set(each)
-        ]
+    lines = [
+        (number, found[1])
+        for number, line in enumerate(source.text.split("\n"), 1)
+        if (found := _KNOWN_HOSTS_LINE_RE.fullmatch(line)) and not line.startswith("@revoked")
+    ]
+    hashed = sum(patterns.startswith("|") for _, patterns in lines)
+    # A further port of such a host is probably that of another service, or of its initrd.
+    at_usual_port = {host for _, patterns in lines for host in patterns.split(",")}
+    for number, patterns in lines:
+        written = [each for each in patterns.split(",") if not set("|*?!") & set(each)]
+        hosts = [re.sub(r"^\[(.*)\]:[0-9]+$", r"\1", each) for each in written]
         ip = next((each for each in hosts if values.parse_ipv4(each)), "")
         name = next((each for each in hosts if values.is_host_name(each)), "")
         if (name or ip) and not _PUBLIC_GIT_HOST_RE.fullmatch(name):
+            ssh = ListedSsh(port=None if at_usual_port.intersection(hosts) else parse_destination(written[0]).port)
             yield ListedMachine(
-                name, source.place_of_line(number), ip=ip, id="" if name else ip, proves_existence=False
+                name, source.place_of_line(number), ip=ip, id="" if name else ip, proves_existence=False, ssh=ssh
             )
     if hashed:
         what = "a host name is hashed, and" if hashed == 1 else f"{hashed} host names are hashed, and"

@@ -256,6 +256,7 @@ def _cobbler_machine(source: SourceFile, item: MappingValue) -> ListedMachine:
         host if host.partition(".")[0] and not values.is_host_name(name) else name,
         source.place_of_line(item.line),
         bmc=bmc,
+        full_name=host,
     )
     return with_nics(machine, map(_cobbler_nic, nics))
 

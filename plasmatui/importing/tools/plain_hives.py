@@ -13,7 +13,8 @@ from typing import Final
 
 from plasmatui.importing import values
 from plasmatui.importing.files import SourceFile
-from plasmatui.importing.machine import ImportNotes, ListedMachine
+from plasmatui.importing.machine import ImportNotes, ListedMachine, ListedSsh
+from plasmatui.importing.ssh_logins import combine_logins, parse_destination
 
 _ATTRIBUTE_NAME_PATTERN: Final = r"""(?:[A-Za-z_][\w'-]*|"(?:[^"\\]|\\.)*")"""
 _NIX_TOKEN_RE: Final = re.compile(
@@ -24,6 +25,7 @@ _DEPLOYMENT_KEYWORD_RE: Final = re.compile(r"\bcolmena(?:Hive)?\b|\bdeploy\.node
 _LET_MARKER, _ARGUMENT_MARKER = "let", "("
 """Parts of a path: what follows is bound by `let`, or stands in parentheses as an argument of a function."""
 _NON_HOST_KEYS: Final = ("meta", "defaults", "default", "network", "deployment", _LET_MARKER, _ARGUMENT_MARKER)
+_LOGIN_OPTIONS: Final = ("targetUser", "targetPort", "sshOptions", "sshUser", "sshOpts")
 _DEPLOY_NODES_PATH: Final = ("deploy", "nodes")
 
 
@@ -34,22 +36,21 @@ def is_nix(source: SourceFile) -> bool:
     )
 
 
-def read_nix(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
+def read_nix(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     """Read the machines with their addresses."""
     found: dict[str, ListedMachine] = {}
+    has_logins = any(path[-1] in _LOGIN_OPTIONS for path, _, _ in _scan_assignments(source.text) if path)
+    unread = ListedSsh(omissions=("SSH user, port and options, which only nix can evaluate",) if has_logins else ())
     for path, text, line in _scan_assignments(source.text):
         name = _host_of_path(path, source.text)
         if not name:
             continue
-        machine = found.setdefault(name, ListedMachine(name, source.place_of_line(line)))
+        machine = found.setdefault(name, ListedMachine(name, source.place_of_line(line), ssh=unread))
         is_address = path[-1] == "targetHost" or path[-2:] == (name, "hostname")  # services have a `hostname` too
-        if is_address and text and "${" not in text and not machine.ip:
-            address = values.parse_ipv4(text)
-            if not address and text.partition(".")[0] != name:
-                notes.add_remark(
-                    f"{source.place_of_line(line)}: the address of {name} is in DNS or /etc/hosts, as {text}"
-                )
-            found[name] = ListedMachine(text if text.startswith(f"{name}.") else name, machine.place, ip=address)
+        if is_address and text and "${" not in text and not machine.ssh.address:
+            ssh = combine_logins(parse_destination(text), unread)
+            full_name = text if text.startswith(f"{name}.") else name
+            found[name] = ListedMachine(full_name, machine.place, ip=values.parse_ipv4(text), ssh=ssh)
     yield from found.values()
 
 

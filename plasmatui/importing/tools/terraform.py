@@ -71,8 +71,10 @@ def read_terraform_or_icinga(source: SourceFile, notes: ImportNotes) -> list[Lis
 
 
 def _without_name_keys(record: MappingValue) -> MappingValue:
-    """Return the record without keys that would be taken for a second name."""
+    """Return the record without keys that would be taken for a second name, and with its `connection` as `ssh`."""
     made = MappingValue({key: value for key, value in record.items() if key not in ("id", "name", "hostname")})
+    if "connection" in made and scalar_at(made, "connection", "type") in ("", "ssh"):
+        made["ssh"] = made.pop("connection")
     made.line = record.line
     return made
 
