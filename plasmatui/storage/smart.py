@@ -1,4 +1,6 @@
-"""Ask smartctl for the health of a node's disks. Only what the standards define is read, and no vendor's own attribute.
+"""Ask smartctl for the health of a node's disks.
+
+Only what the standards define is read. A vendor's own attribute only corrects a value that it contradicts.
 
 Sources: smartctl(8) of smartmontools 7.0 to 7.5; NVM Express Base Specification, "SMART / Health Information"; SCSI
 Primary Commands, additional sense codes; ATA Command Set, "Device Statistics".
@@ -70,6 +72,13 @@ _ATA_COUNTER_ATTRIBUTES: Final = {
 }
 """The ATA attributes that count damage, by number. A vendor may use these numbers otherwise. smartctl's drive database
 then gives the attribute another name."""
+
+_IMPLAUSIBLE_COUNT: Final = 1_000_000
+"""No drive that has this many errors still gives the attribute the normalised value 100."""
+_ATA_LIFE_LEFT_ATTRIBUTES: Final = ("Media_Wearout_Indicator", "SSD_Life_Left")
+"""Their normalised value falls from 100 to 1."""
+_SATURATED_WEAR_PERCENT: Final = 255
+"""The highest value of "Percentage Used". SandForce controllers report it from the first day."""
 
 _TEMPERATURE_REMARK: Final = "its temperature is out of range"
 _STANDBY_RE: Final = re.compile(r"Device is in .{1,40} mode")
@@ -284,6 +293,19 @@ def _failures_and_remarks(body: object) -> tuple[list[str], list[str]]:
 
 
 def _wear_percent(body: object) -> int | None:
+    if _int_at(body, "rotation_rate"):  # some hard disks have the field, too
+        return None
+    wear = _reported_wear_percent(body)
+    life_left = [
+        _int_at(each, "value") or 0
+        for each in _list_at(body, "ata_smart_attributes", "table")
+        if _text_at(each, "name") in _ATA_LIFE_LEFT_ATTRIBUTES
+    ]
+    wear_by_vendor = max(100 - min(life_left, default=0), 0)
+    return wear_by_vendor if wear == _SATURATED_WEAR_PERCENT and wear_by_vendor < WEAR_WARNING_PERCENT else wear
+
+
+def _reported_wear_percent(body: object) -> int | None:
     found = [
         _int_at(body, "nvme_smart_health_information_log", "percentage_used"),
         _int_at(body, "scsi_percentage_used_endurance_indicator"),
@@ -303,7 +325,7 @@ def _damage_counts(body: object) -> Iterator[tuple[str, int]]:
         count = _int_at(attribute, "raw", "value")
         if meaning == REALLOCATED_SECTORS and is_ssd:
             continue
-        if meaning and word in _text_at(attribute, "name") and count is not None:
+        if meaning and word in _text_at(attribute, "name") and count is not None and _is_count(attribute, is_ssd):
             yield meaning, count
     if (count := _int_at(body, "nvme_smart_health_information_log", "media_errors")) is not None:
         yield UNCORRECTABLE_ERRORS, count
@@ -315,6 +337,15 @@ def _damage_counts(body: object) -> Iterator[tuple[str, int]]:
     if log is not None:
         ways = ("read", "write", "verify")
         yield UNCORRECTABLE_ERRORS, sum(_int_at(log, way, "total_uncorrected_errors") or 0 for way in ways)
+
+
+def _is_count(attribute: object, is_ssd: bool) -> bool:
+    """Whether an attribute's raw value is a number of errors. Some drives put a rate or several numbers there."""
+    is_flagged_as_rate = all(_value_at(attribute, "flags", flag) is True for flag in ("prefailure", "error_rate"))
+    is_errors_per_reads = "/" in _text_at(attribute, "raw", "string")
+    normalised, raw = _int_at(attribute, "value") or 0, _int_at(attribute, "raw", "value") or 0
+    is_contradicted = normalised >= 100 and raw >= _IMPLAUSIBLE_COUNT
+    return not ((is_ssd and is_flagged_as_rate) or is_errors_per_reads or is_contradicted)
 
 
 def _decode_json(output: bytes) -> dict[str, Any]:

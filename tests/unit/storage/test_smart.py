@@ -223,3 +223,51 @@ async def test_disk_that_hangs_costs_only_its_answer_and_a_lost_login_is_an_erro
 def test_disk_without_a_status_is_a_problem_only_if_no_other_has_one():
     assert why_unreadable([read({}), read(nvme())]) is None
     assert why_unreadable([read({})]).startswith("no disk tells")
+
+
+def ssd(*attributes, used=0, rotation_rate=0):
+    statistics = {"pages": [{"number": 7, "table": [{"offset": 8, "value": used}]}]}
+    body = {"ata_smart_attributes": {"table": attributes}, "ata_device_statistics": statistics}
+    return {**ata(), **body, "rotation_rate": rotation_rate}
+
+
+def attribute(id_, name, value, raw=0, text="", **flags):
+    return {"id": id_, "name": name, "value": value, "flags": flags, "raw": {"value": raw, "string": text or str(raw)}}
+
+
+@pytest.mark.parametrize(
+    ("body", "wear", "condition"),
+    [
+        (ssd(attribute(233, "Media_Wearout_Indicator", 95), used=255), 5, "ok"),
+        (ssd(attribute(231, "SSD_Life_Left", 100), used=255), 0, "ok"),
+        (ssd(attribute(233, "Media_Wearout_Indicator", 1), used=255), 255, "warning"),
+        (ssd(attribute(233, "Media_Wearout_Indicator", 100), used=96), 96, "warning"),
+        (ssd(attribute(233, "Total_LBAs_Written", 100), used=255), 255, "warning"),
+        (
+            ssd(attribute(231, "SSD_Life_Left", 1), attribute(233, "Media_Wearout_Indicator", 100), used=255),
+            255,
+            "warning",
+        ),
+        (ssd(used=255), 255, "warning"),
+        (ssd(used=110, rotation_rate=7200), None, "ok"),
+    ],
+)
+def test_percentage_used_is_not_believed_where_the_drive_contradicts_it(body, wear, condition):
+    health = read(body).health
+    assert (health.wear, health.condition) == (wear, condition)
+
+
+@pytest.mark.parametrize(
+    ("found", "is_counted"),
+    [
+        (attribute(187, "Uncorrectable_Error_Cnt", 116, 145883912, prefailure=True, error_rate=True), False),
+        (attribute(187, "Uncorrectable_Error_Cnt", 100, 4000, prefailure=True, error_rate=True), False),
+        (attribute(198, "Uncorrectable_Sector_Ct", 120, 4000, "0/4000"), False),
+        (attribute(198, "Offline_Uncorrectable", 117, 7 << 40), False),
+        (attribute(187, "Uncorrectable_Error_Cnt", 1, 2_000_000), True),
+        (attribute(187, "Uncorrectable_Error_Cnt", 100, 40), True),
+        (attribute(198, "Offline_Uncorrectable", 200, 40, error_rate=True), True),
+    ],
+)
+def test_a_rate_of_errors_is_not_taken_for_their_count(found, is_counted):
+    assert list(read(ssd(found)).damage_counts.values()) == ([found["raw"]["value"]] if is_counted else [])
