@@ -1,14 +1,15 @@
 """Predicts which running services an activation would stop, restart or reload, from the unit files of both systems.
 
 `switch-to-configuration dry-activate` says the same, but needs the new system on the node, which a plan does not put
-there. The rules are those of the NixOS manual, "Unit handling".
+there. The rules are those of the NixOS manual, "Unit handling", and of switch-to-configuration-ng. A changed
+`ExecReload` counts as a restart, although the newest releases only reload for it.
 """
 
 from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Final
 
@@ -16,15 +17,29 @@ from plasmatui.text import clean_line
 
 _UNIT_SUBDIR: Final = "etc/systemd/system"
 _UNIT_FILE_GLOBS: Final = ("*.service", "*.service.d/*.conf")
-_RUNNING_UNIT_DIR: Final = f"/run/current-system/{_UNIT_SUBDIR}"
 
-READ_RUNNING_UNITS_ARGV: Final = (
-    "sh",
-    "-c",
-    f"sha256sum {' '.join(f'{_RUNNING_UNIT_DIR}/{each}' for each in _UNIT_FILE_GLOBS)}; "
-    "systemctl list-units --type=service --state=active --plain --no-legend",
+_KEYS_WITHOUT_RESTART: Final = (
+    *("X-Reload-Triggers", "Description", "Documentation", "OnFailure", "OnSuccess", "OnFailureJobMode"),
+    *("IgnoreOnIsolate", "StopWhenUnneeded", "RefuseManualStart", "RefuseManualStop", "AllowIsolate", "CollectMode"),
+    *("SourcePath", "Alias", "Also", "DefaultInstance", "RequiredBy", "UpheldBy", "WantedBy"),
 )
-"""Print the digests of the running system's unit files, and its active services."""
+_LINE_WITHOUT_RESTART: Final = rf"^ *($|#|;|\[|({'|'.join(_KEYS_WITHOUT_RESTART)}) *=)"
+"""The lines of a unit whose change restarts nothing, for both grep and Python."""
+
+_READ_RUNNING_UNITS_SCRIPT: Final = (
+    f"export LC_ALL=C; cd /run/current-system/{_UNIT_SUBDIR} || exit; "
+    "systemctl list-units --type=service --state=active,activating --plain --no-legend | while read -r unit rest; do "
+    'template="${unit%%@*}@.service"; '
+    'if test -e "$unit"; then set -- "$unit"; else set -- "$template" "$template.d/"*.conf; fi; '
+    'test -e "$1" || continue; set -- "$@" "$unit.d/"*.conf; '
+    f"""printf '%s ' Unit "$unit"; grep -ahsvE '{_LINE_WITHOUT_RESTART}' -- "$@" | sha256sum; """
+    """grep -ahsE '^ *X-(Reload-Triggers|StopOnRemoval) *=' -- "$@"; """
+    'if test "$1" != "$unit" && test -d "$unit.d"; then echo InstanceHasDropIns=yes; fi; done'
+)
+READ_RUNNING_UNITS_ARGV: Final = ("sh", "-c", _READ_RUNNING_UNITS_SCRIPT)
+"""Print each active service with a digest of its settings, which may hold secrets, and the few that are needed."""
+
+_RUNNING_UNIT_RE: Final = re.compile(r"^Unit (\S+) ([0-9a-f]{64})  -\n((?:(?!Unit ).*\n)*)", re.MULTILINE)
 
 
 def read_unit_files(toplevel: str) -> dict[str, bytes]:
@@ -39,28 +54,43 @@ def unit_changes(running: str, new: Mapping[str, bytes]) -> dict[str, list[str]]
 
     `running` is the output of `READ_RUNNING_UNITS_ARGV`, and `new` is the result of `read_unit_files`.
     """
-    # sha256sum doubles a backslash in a name, and then begins the line with one.
-    old = {
-        path.replace("\\\\", "\\"): digest
-        for digest, path in re.findall(rf"^\\?([0-9a-f]{{64}})  {_RUNNING_UNIT_DIR}/(\S+)$", running, re.MULTILINE)
-    }
     found: dict[str, list[str]] = {}
-    for unit in sorted(re.findall(r"^\s*(\S+\.service) +loaded ", running, re.MULTILINE)) if old and new else ():
-        before, after = _files_of_unit(unit, old), _files_of_unit(unit, new)
-        if not before or {path: old[path] for path in before} == {path: _digest(new[path]) for path in after}:
-            continue
-        text = b"\n".join(new[path] for path in after)
-        if re.search(rb"^X-ReloadIfChanged=(true|yes|1)$", text, re.MULTILINE):
-            found.setdefault("reload", []).append(clean_line(unit, 120))
-        elif not re.search(rb"^X-RestartIfChanged=(false|no|0)$", text, re.MULTILINE):
-            found.setdefault("restart" if after else "stop", []).append(clean_line(unit, 120))
+    for unit, digest, lines in sorted(_RUNNING_UNIT_RE.findall(running)) if new else ():
+        if action := _action_for_unit(unit, digest, lines.splitlines(), new):
+            found.setdefault(action, []).append(clean_line(unit, 120))
     return found
 
 
-def _files_of_unit(unit: str, paths: Collection[str]) -> list[str]:
-    names = (unit, re.sub(r"@.*\.service$", "@.service", unit))
-    return [path for path in paths if path.partition(".d/")[0] in names]
+def _action_for_unit(unit: str, old_digest: str, old_lines: list[str], new: Mapping[str, bytes]) -> str:
+    """Return "restart", "reload", "stop", or "" if the activation leaves the unit alone."""
+    main_file = unit if unit in new else f"{unit.partition('@')[0]}@.service"
+    is_removed_instance = _is_true(old_lines, "InstanceHasDropIns") and main_file != unit and not _drop_ins(unit, new)
+    if main_file not in new or is_removed_instance:
+        return "stop" if _is_true(old_lines, "X-StopOnRemoval", default=True) else ""
+    paths = dict.fromkeys((main_file, *_drop_ins(main_file, new), *_drop_ins(unit, new)))
+    lines = [line for path in paths for line in new[path].decode(errors="surrogateescape").split("\n")]
+    if _digest_of_settings(lines) == old_digest:
+        triggers = _values_of(lines, "X-Reload-Triggers")
+        return "reload" if triggers and triggers != _values_of(old_lines, "X-Reload-Triggers") else ""
+    if _is_true(lines, "X-ReloadIfChanged"):
+        return "reload"
+    is_manual = _is_true(lines, "RefuseManualStop") or _is_true(lines, "X-OnlyManualStart")
+    return "restart" if _is_true(lines, "X-RestartIfChanged", default=True) and not is_manual else ""
 
 
-def _digest(data: bytes) -> str:
-    return hashlib.sha256(data).hexdigest()
+def _drop_ins(unit: str, paths: Iterable[str]) -> list[str]:
+    return sorted(path for path in paths if path.startswith(f"{unit}.d/"))
+
+
+def _digest_of_settings(lines: Iterable[str]) -> str:
+    settings = "".join(f"{line}\n" for line in lines if not re.match(_LINE_WITHOUT_RESTART, line))
+    return hashlib.sha256(settings.encode(errors="surrogateescape")).hexdigest()
+
+
+def _values_of(lines: Iterable[str], key: str) -> list[str]:
+    return [value.strip() for name, _, value in (line.partition("=") for line in lines) if name.strip() == key]
+
+
+def _is_true(lines: Iterable[str], key: str, *, default: bool = False) -> bool:
+    values = _values_of(lines, key)
+    return values[-1] in ("1", "yes", "true", "on") if values else default
