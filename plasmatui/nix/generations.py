@@ -73,9 +73,9 @@ def parse_generation_list(output: bytes) -> tuple[ProfileGeneration, ...]:
             number=entry.generation,
             current=entry.current,
             date=_parse_date(entry.date),
-            version=clean_line(entry.nixos or "", 80),
-            kernel=clean_line(entry.kernel or "", 80),
-            revision=_clean_revision(entry.revision or ""),
+            version=_known_text(entry.nixos or ""),
+            kernel=_known_text(entry.kernel or ""),
+            revision=_known_text(entry.revision or ""),
             # The bash program prints "*" if there are any.
             specialisations=tuple(clean_line(name, 80) for name in entry.specialisations if name != "*"),
         )
@@ -103,9 +103,9 @@ def _parse_table(text: str) -> tuple[ProfileGeneration, ...]:
                 number=int(row[1]),
                 current=current,
                 date=_parse_date(row[3]),
-                version=clean_line(row[4] or "", 80),
-                kernel=clean_line(row[5] or "", 80),
-                revision=_clean_revision(revision),
+                version=_known_text(row[4] or ""),
+                kernel=_known_text(row[5] or ""),
+                revision=_known_text(revision),
             )
         )
     if not found and not text.lstrip().startswith("Generation"):
@@ -256,7 +256,7 @@ def _newest_first(found: Any) -> tuple[ProfileGeneration, ...]:
     return tuple(sorted(found, key=lambda generation: -generation.number))
 
 
-def _clean_revision(text: str) -> str:
+def _known_text(text: str) -> str:
     return "" if text in ("Unknown", "unknown") else clean_line(text, 80)
 
 

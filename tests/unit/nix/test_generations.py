@@ -107,3 +107,8 @@ def test_nothing_but_output_errors(data: bytes) -> None:
             other(text)
         except OutputError:
             continue
+
+
+def test_what_nixos_rebuild_calls_unknown_is_left_empty() -> None:
+    (generation,) = g.parse_generation_list(b'[{"generation":1,"nixosVersion":"Unknown","kernelVersion":"Unknown"}]')
+    assert (generation.version, generation.kernel) == ("", "")
