@@ -51,8 +51,10 @@ _KNOWN_NODE_STATES: Final = frozenset(
 """Releases up to 20.11 print the last three in place of IDLE."""
 
 _BUSY_NODE_FLAGS: Final = frozenset({"ALLOCATED", "MIXED", "COMPLETING"})
-_REASONS_SET_BY_SLURMCTLD: Final = ("Not responding", "Node unexpectedly rebooted")
+_REASONS_SET_BY_SLURMCTLD: Final = ("Not responding", "Node unexpectedly rebooted", "ResumeTimeout reached")
 """What slurmctld writes itself. It may return such a node to service by itself, too (ReturnToService)."""
+_FAILED_REBOOT_REASON: Final = "reboot timed out"
+"""What slurmctld appends to the reason of `scontrol reboot` when it gives up on the node."""
 
 _RESUME_PING_WAIT_SECONDS: Final = 10
 """Seconds to wait after a RESUME. slurmctld calls the node not responding until it has pinged it, which is no fault."""
@@ -80,7 +82,8 @@ class _SlurmNode:
 
     @property
     def is_cordoned(self) -> bool:
-        by_hand = "DOWN" in self.flags and self.base_reason not in _REASONS_SET_BY_SLURMCTLD
+        has_failed = self.base_reason in _REASONS_SET_BY_SLURMCTLD or _FAILED_REBOOT_REASON in self.reason.split(" : ")
+        by_hand = "DOWN" in self.flags and not has_failed
         return by_hand or not self.flags.isdisjoint({"DRAIN", "FAIL"})
 
     @property
