@@ -366,7 +366,7 @@ def _read_sensor(command: Any, record: Any) -> SensorReading | None:
     answer = command.raw_command(*_READ_SENSOR, data=(record.sensor_number,), rslun=record.sensor_lun)
     if "error" not in answer:
         try:
-            reading = _convert_reading(record.decode_sensor_reading(command, answer["data"]))
+            reading = _convert_reading(pyghmi_fixes.decode_sensor_reading(record, command, answer["data"]))
         except (ArithmeticError, AttributeError, IndexError, ValueError):  # a short answer, or a non-linear formula
             return unreadable_sensor(name, "its value cannot be decoded", single=True)
         return _interpret_by_sensor_type(reading, record)
@@ -469,8 +469,6 @@ def _convert_sel_record(record: dict[str, Any]) -> SelEntry:
     event = record.get("event") or (f"OEM record {bytes(record['oemdata']).hex(' ')}" if "oemdata" in record else "")
     detail = record.get("event_data")
     text = f"{event}: {detail}" if event and detail else event or detail or "unspecified event"
-    if record.get("deassertion") and record.get("event"):
-        text = f"{text} (ended)"
     return SelEntry(
         record=record["record_id"],
         time=float(stamp) if known and stamp is not None else None,

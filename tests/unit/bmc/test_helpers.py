@@ -271,3 +271,69 @@ async def test_sensor_descriptions_are_read_again_only_when_the_repository_has_c
     assert len(await helpers.sensors()) == 2
     del bmc.table[10, 0x23]
     assert len(await helpers.sensors()) == 2
+
+
+def patched(record: bytes, value_by_byte: dict[int, int]) -> bytes:
+    """Return a record with other values. Bytes count from 1, as in the standard's tables."""
+    return bytes(value_by_byte.get(place, value) for place, value in enumerate(record, 1))
+
+
+async def only_reading(record: bytes, status: int):
+    bmc = BadBmc()
+    bmc.records = [record]
+    bmc.table[4, 0x2D] = lambda _: IpmiReply(0, bytes([40, 0xC0, status, 0x80]))
+    (reading,) = await Helpers(bmc).sensors()
+    return reading
+
+
+@pytest.mark.parametrize(
+    ("status", "health"),
+    [(0xC0, "ok"), (0x00, "ok"), (0xC8, "warning"), (0xC3, "critical"), (0xD8, "critical"), (0xF8, "failed")],
+)
+@pytest.mark.parametrize("units", [0x00, 0xC0], ids=["with a value", "without a value"])
+async def test_threshold_sensor_has_the_health_of_the_crossed_threshold(units, status, health):
+    assert (await only_reading(patched(sensor(2), {21: units}), status)).health == health
+
+
+@pytest.mark.parametrize(
+    ("status", "states", "health"), [(1, ("Present",), "ok"), (3, ("Present", "Failure"), "critical")]
+)
+@pytest.mark.parametrize(("capabilities", "units"), [(0x68, 0x00), (0x40, 0x80)], ids=["thresholds", "signed"])
+async def test_discrete_sensor_with_a_value_has_states_and_no_thresholds(capabilities, units, status, states, health):
+    reading = await only_reading(patched(sensor(2), {12: capabilities, 13: 0x08, 14: 0x6F, 21: units}), status)
+    assert (reading.value, reading.states, reading.health) == (40, states, health)
+
+
+@pytest.mark.parametrize("values", [{21: 0x38}, {22: 59}, {22: 0xFF}, {23: 0xFF}])
+async def test_reserved_unit_does_not_make_the_repository_unreadable(values):
+    assert (await only_reading(patched(sensor(2), values), 0xC0)).value == 40
+
+
+@pytest.mark.parametrize(
+    ("length", "name"), [(5, b"Fan 1\0\0\0"), (8, b"Fan 1\0\0\0"), (5, b"Fan 1 Tach"), (0, b"Fan 1")]
+)
+async def test_padding_is_no_part_of_a_name(length, name):
+    body = sensor(2)[5:47] + bytes([0xC0 | length]) + name
+    assert (await only_reading(struct.pack("<HBBB", 2, 0x51, 1, len(body)) + body, 0xC0)).name == "Fan 1"
+
+
+@pytest.mark.parametrize(
+    ("direction", "offset", "text"), [(0x00, 0, "Present"), (0x80, 0, "Absent"), (0x80, 3, "Power input restored")]
+)
+async def test_deasserted_event_is_negated_once(direction, offset, text):
+    bmc = BadBmc()
+    bmc.events = [patched(event(1, 1_700_000_000, sensor_type=0x08, data=offset), {13: direction | 0x6F})]
+    assert [entry.event for entry in await Helpers(bmc).sel()] == [text]
+
+
+@pytest.mark.parametrize(
+    ("field", "serial"),
+    [(b"\x84\x29\xdc\xa6\x29", "IPMII"), (b"\x83\x29\xdc\xa6", "IPMI"), (b"\x43\x01\x20\x05", "012005")],
+    ids=["6-bit with a rest", "6-bit", "BCD"],
+)
+async def test_serial_number_is_read_in_every_encoding(field, serial):
+    content = (b"\x01\0\0\0\x01\0\0\xfe" + b"\x01\x03\x19\xc0\xc2R1\xc0\xc0" + field + b"\xc0\xc0\xc1").ljust(32, b"\0")
+    bmc = BadBmc()
+    bmc.table[10, 0x10] = lambda _: IpmiReply(0, bytes([len(content), 0, 0]))
+    bmc.table[10, 0x11] = lambda _: IpmiReply(0, bytes([len(content)]) + content)
+    assert await Helpers(bmc).model_and_serial() == ("R1", serial)
