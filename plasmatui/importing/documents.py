@@ -282,7 +282,7 @@ class _LenientJsonParser:
         for token in _JSON_TOKEN_RE.finditer(self._text):
             match token.lastgroup:
                 case "text":
-                    yield "text", _unescape_json_string(token["text"])
+                    yield "text", unescape_json_string(token["text"])
                 case "mark":
                     yield "mark", token[0]
                 case "include":
@@ -300,7 +300,8 @@ class _LenientJsonParser:
         return UnreadableListError(f"{self._name}:{self._line}: found {found} that JSON does not have there")
 
 
-def _unescape_json_string(text: str) -> str:
+def unescape_json_string(text: str) -> str:
+    """Return the text between a string's double quotes without its escapes, or as it is if one is invalid."""
     if "\\" not in text:
         return text
     try:

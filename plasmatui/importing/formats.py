@@ -21,6 +21,7 @@ from plasmatui.importing.title_words import normalise_text
 from plasmatui.importing.tools import (
     ansible,
     cluster_managers,
+    conserver,
     dhcp,
     hostlists,
     installers,
@@ -91,7 +92,7 @@ IMPORT_FORMATS: Final = (
     ImportFormat("DHCP reservations", scans.is_reservations, scans.read_reservations),
     ImportFormat("dhcpd.leases", scans.is_dhcpd_leases, scans.read_dhcpd_leases, is_network_scan=True),
     ImportFormat("Nix", is_nix, read_nix),
-    ImportFormat("conserver.cf", monitoring.is_conserver, monitoring.read_conserver),
+    ImportFormat("conserver.cf", conserver.is_conserver, conserver.read_conserver),
     ImportFormat("Nagios hosts", monitoring.is_nagios, monitoring.read_nagios),
     ImportFormat("RackTables", hostlists.is_racktables, hostlists.read_racktables),
     ImportFormat("known_hosts", hostlists.is_known_hosts, hostlists.read_known_hosts),

@@ -202,6 +202,11 @@ class ImportNotes:
         self.non_machine_places.add(place)
         self.add_remark(f"{place}: {name} is skipped: {why}")
 
+    def skip_disabled_entry(self, place: str, why: str) -> None:
+        """Record that an entry is switched off. Another one may describe a machine of the same name."""
+        self.non_machine_places.add(place)
+        self.add_remark(f"{place}: this entry is disabled, and is skipped: {why}")
+
     def add_question(self, place: str, message: str) -> None:
         """Record a question or an omission with its place."""
         text = f"{place}: {message}"

@@ -304,7 +304,19 @@ def _merge_entries(name: str, same_machine: Sequence[ListedMachine], notes: Impo
             first.place, f"{name}: found two BMCs: {_format_values_with_places(addresses)}; none is taken"
         )
         return replace(merged, bmc=None)
+    _report_differing_bmc_logins(name, same_machine, notes)
     return replace(merged, bmc=_merge_bmcs(bmcs)) if bmcs else merged
+
+
+def _report_differing_bmc_logins(name: str, same_machine: Sequence[ListedMachine], notes: ImportNotes) -> None:
+    bmcs = [(part.bmc, part.place) for part in same_machine if part.bmc]
+    users = {bmc.username: place for bmc, place in bmcs if bmc.username}
+    passwords = {bmc.password.literal: place for bmc, place in bmcs if bmc.password.literal}
+    for what, places in (("users", list(users.values())), ("passwords", list(passwords.values()))):
+        if len(places) > 1:
+            notes.add_question(
+                places[0], f"{name}: found different {what} for its BMC at {' and '.join(places)}; the first is taken"
+            )
 
 
 def _format_values_with_places(given: dict[object, str] | dict[str, str]) -> str:

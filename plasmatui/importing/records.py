@@ -10,20 +10,26 @@ from functools import lru_cache
 from typing import Final
 
 from plasmatui.importing import values
+from plasmatui.importing.address_accounting import find_addresses
 from plasmatui.importing.documents import (
     DocumentValue,
     ListValue,
     MappingValue,
     ScalarValue,
     first_scalar_of,
+    mapping_at,
     scalar_at,
+    unescape_json_string,
+    walk_mappings,
 )
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import ImportNotes, ListedMachine, ListedSsh
+from plasmatui.importing.record_defaults import with_file_defaults
+from plasmatui.importing.tables.cell_text import MAX_CELL_CHARS, tidied
 from plasmatui.importing.tables.layout import rack_of_heading_row
 from plasmatui.importing.tables.rows import machines_of_sheet
-from plasmatui.importing.tables.text_tables import MAX_CELL_CHARS, Sheet, SheetRow
-from plasmatui.importing.title_words import NON_MACHINE_KIND_RE, concepts_in, is_title
+from plasmatui.importing.tables.text_tables import Sheet, SheetRow
+from plasmatui.importing.title_words import NON_MACHINE_KIND_RE, concepts_in, is_title, why_disabled
 
 _MAX_RECORD_DEPTH: Final = 5
 _MAX_KEYS: Final = 300
@@ -39,6 +45,10 @@ def machines_of_records(
     login_by_name: Mapping[str, ListedSsh] | None = None,
 ) -> list[ListedMachine]:
     """Return the machines of named records. `login_by_name`: as for `machines_of_sheet`."""
+    for _, part in walk_mappings([record for _, record in records], _MAX_RECORD_DEPTH):
+        if _is_disabled(part):
+            texts = (text for _, text in _flatten_scalars("", part, 0))
+            notes.explained_addresses.update(value for text in texts for value, _ in find_addresses(text))
     rows = [(name, record.line, dict(_flatten_scalars("", record, 0))) for name, record in records]
     titles = list(dict.fromkeys(title for _, _, row in rows for title in row if title != NAME_KEY))[:_MAX_KEYS]
     cells = [
@@ -52,7 +62,7 @@ def _flatten_scalars(title: str, item: DocumentValue, depth: int) -> Iterator[tu
     """Return each scalar with its path of keys."""
     if isinstance(item, ScalarValue):
         if item:
-            yield title, " ".join(item[:MAX_CELL_CHARS].split())
+            yield title, tidied(" ".join(item[:MAX_CELL_CHARS].split()), item[:MAX_CELL_CHARS].rstrip("\n"))
     elif depth < _MAX_RECORD_DEPTH:
         if isinstance(item, ListValue) and all(isinstance(each, ScalarValue) for each in item):
             yield title, ", ".join(str(each) for each in item[:50])
@@ -60,6 +70,10 @@ def _flatten_scalars(title: str, item: DocumentValue, depth: int) -> Iterator[tu
         pairs = _list_entries_with_keys(item[:20]) if isinstance(item, ListValue) else list(item.items())[:_MAX_KEYS]
         for key, value in pairs:
             yield from _flatten_scalars(f"{title} {key}".strip(), value, depth + 1)
+
+
+def _is_disabled(item: DocumentValue) -> bool:
+    return any(why_disabled(key, scalar_at(item, key)) for key in mapping_at(item))
 
 
 def _is_boot_nic(item: DocumentValue) -> bool:
@@ -76,6 +90,8 @@ def _list_entries_with_keys(items: Sequence[DocumentValue]) -> Iterator[tuple[st
     """
     number = 0
     for item in sorted(items, key=lambda item: not _is_boot_nic(item)):
+        if _is_disabled(item):
+            continue
         names = [scalar_at(item, key) for key in (NAME_KEY, "type", "network", "role", "usage", "label")]
         bmc = next((str(name) for name in names if "bmc" in concepts_in(name)), "")
         if scalar_at(item, "port") == _IPMI_PORT:
@@ -86,6 +102,8 @@ def _list_entries_with_keys(items: Sequence[DocumentValue]) -> Iterator[tuple[st
 
 _KEY_VALUE_RE: Final = re.compile(r"[\s*-]*([^:=\n]{1,60}?)\s*(?::|=)\s+(\S.*)|[\s*-]*([\w .-]{1,60}?)\s*[=:](\S.*)")
 _QUOTED_VALUE_RE: Final = re.compile(r"""(["'])(.*?)\1(?:\s+[#;].*)?""")
+_TOML_ESCAPE_RE: Final = re.compile(r'\\["\\]')
+"""INI has no escapes, so other backslashes stay."""
 _SHELL_ARRAY_ELEMENT_RE: Final = re.compile(r"""(\w{1,60})\[([0-9]{1,6})\]=["']?([^\s"']{1,200})["']?\s*""")
 """An element of a shell array, `c_mac[3]=...`: those with one index are a record."""
 _SECTION_HEADER_RE: Final = re.compile(r"\s*\[+\s*([^\[\]\n]{1,100}?)\s*\]+\s*(?:[#;].*)?")
@@ -145,7 +163,10 @@ def parse_paragraph_records(source: SourceFile) -> list[tuple[str, MappingValue]
             current.line = current.line or number
             quoted = _QUOTED_VALUE_RE.fullmatch(value := (pair[2] or pair[4]).strip())
             key = key_prefix + (pair[1] or pair[3]).strip()
-            current[key] = ScalarValue(quoted[2] if quoted else value, number)
+            if quoted:
+                is_escaped = quoted[1] == '"' and _TOML_ESCAPE_RE.search(quoted[2])
+                value = unescape_json_string(quoted[2]) if is_escaped else quoted[2]
+            current[key] = ScalarValue(value, number)
         elif not current and (heading := _TOP_HEADING_RE.fullmatch(line)):
             as_record = MappingValue({heading[1]: ScalarValue(heading[2], number)})
             name_in_heading = machine_name_in(as_record) or name_in_heading
@@ -221,7 +242,7 @@ def read_records(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
             f"{source.place_of_line(group.named_records[0][1].line)}: "
             f"{group.key or 'a list'} is skipped: it names no machines"
         )
-    return machines_of_records(source, found, notes)
+    return machines_of_records(source, with_file_defaults(source, found, notes), notes)
 
 
 def has_records(source: SourceFile) -> bool:

@@ -64,6 +64,11 @@ WORDS_BY_CONCEPT: Final = {
     "port": """port""",
     "ssh": """ssh ansible""",
     "jump": """jump jumphost jumpbox proxyjump bastion sprungserver 跳板机 踏み台""",
+    "outdated": """old older previous prev former formerly obsolete outdated deprecated alt alte alter altes
+        bisherige bisheriges vorherige vorheriges ancien ancienne anterior antiguo antigua antigo antiga vecchio
+        vecchia precedente oud oude stary stare stara старый старое прежний 旧 舊 이전""",
+    "initial": """default factory initial original werkseinstellung 初期 默认 出厂""",
+    "reference": """env file path command cmd ref var vault""",
     "key": """key keyfile keypath identity identityfile""",
     "domain": """domain domane dominio domaine""",
     "place": """location standort lage place lieu emplacement ubicacion posizione localizacao locatie umisteni
@@ -176,6 +181,22 @@ RETIRED_STATUS_RE: Final = re.compile(
     r"decommissioned|disposed|scrapped|retired|verschrottet|ausgemustert|entsorgt|stillgelegt|报废|廃棄", re.I
 )
 """Words for machines that no longer exist."""
+
+
+_OFF_WORDS_BY_TITLE: Final = {
+    **dict.fromkeys(("enabled", "enable"), ("false", "no", "n", "0", "off")),
+    **dict.fromkeys(("disabled", "disable"), ("true", "yes", "y", "1", "on", "x")),
+    **dict.fromkeys(("status", "state"), ("disabled",)),
+}
+SWITCH_TITLES: Final = frozenset(_OFF_WORDS_BY_TITLE)
+
+
+def why_disabled(title: str, value: str) -> str:
+    """Return why a column or key switches its entry off, or ""."""
+    key, word = normalise_text(title), value.strip().lower()
+    is_off = word in _OFF_WORDS_BY_TITLE.get(key, ())
+    return f"{key} is {word}" if is_off else ""
+
 
 NON_MACHINE_KIND_RE: Final = re.compile(
     r"switch|router|firewall|\b(?:pdu|ups|usv|monitor|phone|laptop|notebook)s?\b|patch.?(?:panel|feld)|blank|blind|kabel"

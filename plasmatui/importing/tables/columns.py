@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cached_property
 from typing import Final
 
 from plasmatui.importing import values
+from plasmatui.importing.address_accounting import find_addresses
 from plasmatui.importing.machine import ImportNotes
 from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.tables.layout import UUID_RE, TableBlock
@@ -103,14 +104,19 @@ def assign_column_roles(
     chosen = _user_chosen_columns(columns, notes)
     if first_column_is_name and columns:
         chosen["name"] = columns[0]
+    outdated: list[tuple[str, TableColumn]] = []
     for column in columns:
         role = next((role for role, taken in chosen.items() if taken is column), "") or _guess_role(column)
         if role in chosen and chosen[role] is not column:
+            continue
+        if role and role not in chosen and "outdated" in column.title_concepts:
+            outdated.append((role, column))
             continue
         if first_column_is_name and role == "interface" and re.search(r" [0-9]+ ", column.title):
             continue  # one of several cards in a record; the others of the row are not about it
         if role:
             columns_by_role.setdefault(role, []).append(column)
+    _report_outdated_columns(outdated, columns_by_role, notes, place)
     for column in columns_by_role.get("ssh_address", ()):
         if column.fraction_matching(values.parse_ipv4) >= 0.5 and "ip" not in chosen:
             columns_by_role["ip"] = sorted([*columns_by_role.get("ip", ()), column], key=lambda each: each.index)
@@ -120,7 +126,17 @@ def assign_column_roles(
     _select_bmc_columns(columns_by_role, rows, notes, place, is_chosen_by_user="bmc" in chosen)
     _select_name_columns(columns_by_role, columns)
     _select_ssh_columns(columns_by_role, columns, notes, place)
-    _select_login_columns(columns_by_role, chosen, notes, place, order_matters=not first_column_is_name)
+    for column in columns_by_role.pop("password_reference", ()):
+        if "bmc" in column.title_concepts:
+            notes.add_question(place, f"{column.label} only refers to passwords: set `password` in the inventory")
+    _select_login_columns(
+        columns_by_role,
+        chosen,
+        notes,
+        place,
+        skipped={column.index for _, column in outdated},
+        order_matters=not first_column_is_name,
+    )
     for role in ("ip", "provisioning_ip", "production_ip") if first_column_is_name else ():
         # Each row is one machine here, so an address that many have is a setting of their group.
         if kept := [
@@ -140,6 +156,19 @@ def assign_column_roles(
     elif len(notes.open_questions) == question_count:
         _report_unused_columns(columns, columns_by_role, notes, place)
     return columns_by_role
+
+
+def _report_outdated_columns(
+    outdated: Sequence[tuple[str, TableColumn]], columns_by_role: ColumnsByRole, notes: ImportNotes, place: str
+) -> None:
+    """Report columns such as "Old IP", with their roles. One that nothing replaces may still be meant."""
+    for role, column in outdated:
+        notes.explained_addresses.update(value for cell in column.cells for value, _ in find_addresses(cell))
+        text = f"{column.label} is skipped: its title says that it is outdated"
+        if role in COLUMN_ROLES and role not in columns_by_role:
+            notes.add_question(place, f"{text}; if it is not, {_column_option_hint(role, repr(column.title))}")
+        else:
+            notes.add_remark(f"{place}: {text}")
 
 
 def _report_unused_columns(
@@ -177,7 +206,9 @@ def _guess_role(column: TableColumn) -> str:
     if not column.cells:
         return ""
     if "password" in title_concepts:
-        return "" if "ssh" in title_concepts else "password"
+        if "ssh" in title_concepts:
+            return ""
+        return "password_reference" if "reference" in title_concepts else "password"
     if role := ssh_role_of(column):
         return role
     if "jump" in title_concepts:
@@ -450,11 +481,13 @@ def _select_login_columns(
     notes: ImportNotes,
     place: str,
     *,
+    skipped: Collection[int],
     order_matters: bool,
 ) -> None:
     """Select user and password of the BMC.
 
     Other logins are for the operating system, unless they directly follow the BMC's column or the user chose them.
+    `skipped`: indexes of outdated columns, which may stand in between.
     """
     bmcs = {column.index for column in columns_by_role.get("bmc", ())}
     for role in ("user", "password"):
@@ -467,7 +500,7 @@ def _select_login_columns(
             bmc_columns = [
                 column
                 for column in columns_by_role.get(role, ())
-                if column.index - 1 in bmcs and "other" not in column.title_concepts
+                if _follows(column, bmcs, skipped) and "other" not in column.title_concepts
             ]
         others = columns_by_role.pop(role, [])
         if others and not bmc_columns and bmcs:
@@ -477,17 +510,31 @@ def _select_login_columns(
                 f"if it is, {_column_option_hint(role, repr(title))}"
             )
         if bmc_columns:
-            columns_by_role[role] = _first_column_of_each_vendor(bmc_columns) or bmc_columns[:1]
-            bmcs.add(columns_by_role[role][0].index)
+            groups = _group_by_vendor(bmc_columns) or [bmc_columns[:1]]
+            columns_by_role[role] = [group[0] for group in groups]
+            bmcs.add(groups[0][0].index)
+            for first, second, *_ in (group for group in groups if len(group) > 1):
+                if first.cells != second.cells and "initial" not in second.title_concepts:
+                    hint = _column_option_hint(role, repr(second.title))
+                    notes.add_question(
+                        place, f"{first.label} is taken, and not {second.label}; if that is wrong, {hint}"
+                    )
 
 
-def _first_column_of_each_vendor(logins: Sequence[TableColumn]) -> list[TableColumn]:
-    """Return one column for each name of a BMC, such as iLO or iDRAC.
+def _follows(column: TableColumn, indexes: Collection[int], skipped: Collection[int]) -> bool:
+    before = column.index - 1
+    while before in skipped:
+        before -= 1
+    return before in indexes
 
-    "Admin" beside them is the system's login, and "Old BMC password" is no substitute for "BMC password".
+
+def _group_by_vendor(logins: Sequence[TableColumn]) -> list[list[TableColumn]]:
+    """Return the columns for each name of a BMC, such as iLO or iDRAC. "Admin" beside them is the system's login.
+
+    A factory setting comes last.
     """
-    by_vendor: dict[frozenset[str], TableColumn] = {}
-    for column in logins:
+    by_vendor: dict[frozenset[str], list[TableColumn]] = {}
+    for column in sorted(logins, key=lambda column: "initial" in column.title_concepts):
         if "bmc" in column.title_concepts:
-            by_vendor.setdefault(bmc_words_in(column.title), column)
+            by_vendor.setdefault(bmc_words_in(column.title), []).append(column)
     return list(by_vendor.values())

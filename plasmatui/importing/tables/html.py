@@ -9,7 +9,8 @@ from typing import Final
 
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.size_limits import MAX_ROWS
-from plasmatui.importing.tables.text_tables import MAX_CELL_CHARS, Sheet, SheetRow, TextRun, join_text_runs
+from plasmatui.importing.tables.cell_text import MAX_CELL_CHARS, as_written, tidied
+from plasmatui.importing.tables.text_tables import Sheet, SheetRow, TextRun, join_text_runs
 
 _MAX_COLUMNS: Final = 500
 _MAX_NESTING_DEPTH: Final = 100
@@ -148,11 +149,16 @@ class _HtmlTableReader(HTMLParser):
         if cells:
             self._row_count += 1
             read = {key: join_text_runs(cell.runs) for key, cell in distinct.items()}
-            texts = tuple(read[id(cell)][0] for cell in cells)
+            texts = tuple(_as_shown(read[id(cell)][0]) for cell in cells)
             struck = frozenset(column for column, cell in enumerate(cells) if read[id(cell)][1])
             self.tables[-1].append(
                 SheetRow(self._source.place_of_line(self.getpos()[0]), texts, self._is_row_hidden, struck)
             )
+
+
+def _as_shown(cell: str) -> str:
+    """Return a cell whose written text is what a browser shows: of several blanks, only those that do not break."""
+    return tidied(str(cell), re.sub(r"[ \t\r\n]+", " ", as_written(cell)).strip(" ").replace("\xa0", " "))
 
 
 def _parse_span(attributes: HtmlAttributes, name: str) -> int:

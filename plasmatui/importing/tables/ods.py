@@ -11,8 +11,9 @@ from typing import Final
 
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import UnreadableListError
+from plasmatui.importing.tables.cell_text import MAX_CELL_CHARS
 from plasmatui.importing.tables.grid import MAX_COLUMNS, MAX_SHEETS, SheetGrid, XmlAttributes, parse_xml_part
-from plasmatui.importing.tables.text_tables import MAX_CELL_CHARS, Sheet, TextRun, join_text_runs
+from plasmatui.importing.tables.text_tables import Sheet, TextRun, join_text_runs
 from plasmatui.importing.tables.xlsx import number_as_text
 
 _ODS_MIME_TYPE: Final = b"application/vnd.oasis.opendocument.spreadsheet"
@@ -22,6 +23,7 @@ _IGNORED_TAGS: Final = frozenset(("annotation", "ruby-text", "frame", "custom-sh
 """Elements within a cell whose text is not its value: comments, phonetic guides, text boxes and shapes."""
 _STRIKETHROUGH_ATTRIBUTES: Final = ("text-line-through-style", "text-line-through-type")
 """LibreOffice 7 writes only the second for a part of a cell."""
+_TEXT_BY_TAG: Final = {"p": "\n", "line-break": "\n", "s": " ", "tab": "\t"}
 _CELL_TAGS: Final = ("table-cell", "covered-table-cell")
 
 
@@ -90,8 +92,8 @@ class _OdsReader:
             self._struck_by_open_span.append(
                 self._is_struck_by_style.get(attributes.get("style-name", ""), self._struck_by_open_span[-1])
             )
-        elif tag in ("p", "s", "line-break", "tab"):
-            self.on_text(" ")
+        elif tag in _TEXT_BY_TAG:
+            self.on_text(_TEXT_BY_TAG[tag] * min(_parse_count(attributes, "c"), MAX_CELL_CHARS))
 
     def _read_style(self, tag: str, attributes: XmlAttributes) -> None:
         if tag == "style":

@@ -5,18 +5,28 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Final
+from functools import cached_property
+from typing import Final, NamedTuple
 
 from plasmatui.importing import values
 from plasmatui.importing.address_accounting import find_addresses
 from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine, ListedSsh
 from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.ranges import expand_addresses, expand_if_range, expand_machine_range
+from plasmatui.importing.tables.bmc_logins import USER_AND_PASSWORD_RE, split_login, why_password_is_doubtful
 from plasmatui.importing.tables.columns import ColumnsByRole, TableColumn, assign_column_roles, describe_column_roles
 from plasmatui.importing.tables.layout import TableBlock, find_table_blocks, rack_of_heading_row
 from plasmatui.importing.tables.ssh_columns import SSH_ROLES, parse_login_cells
 from plasmatui.importing.tables.text_tables import Sheet, SheetRow
-from plasmatui.importing.title_words import NON_MACHINE_KIND_RE, RETIRED_STATUS_RE, concepts_in, is_title
+from plasmatui.importing.title_words import (
+    NON_MACHINE_KIND_RE,
+    RETIRED_STATUS_RE,
+    SWITCH_TITLES,
+    concepts_in,
+    is_title,
+    normalise_text,
+    why_disabled,
+)
 from plasmatui.units import join_first_few
 
 _MAX_COLUMNS: Final = 500
@@ -24,13 +34,6 @@ _EMPTY_UNIT_RE: Final = re.compile(
     r"(free|frei|leer|empty|reserved?|reserviert|spare|libre|vide|vrij|libero|wolne|空)\b", re.I
 )
 """Texts that mark an empty rack unit."""
-_USER_AND_PASSWORD_RE: Final = re.compile(r"([^\s/:,;|]+)(?:\s*[/:,;|]\s*|\s+)(\S.*)")
-"""User and password in one cell: `root / calvin`."""
-_USUAL_BMC_USER_RE: Final = re.compile(
-    r"(?i)[\w.@\\-]*(?:admin|root|user|oper|ops|svc|service|super|sys|bmc|ipmi|ilo|drac|maas|ironic|foreman|monitor|tech)"
-    r"[\w.@\\-]*"
-)
-"""Usual names of users of BMCs. The first part of any other cell may belong to a password: `Ab/cd`."""
 _TRAILING_REMARK_RE: Final = re.compile(r"(?<=[\w.-])\s+\([^()]*\)$")
 """A remark behind a name: `db01 (old)`."""
 _SPREADSHEET_DATE_RE: Final = re.compile(
@@ -50,6 +53,7 @@ class _Table:
     """
 
     columns_by_role: ColumnsByRole
+    titles: Sequence[str]
     rows: Sequence[SheetRow]
     is_every_row_a_machine: bool = False
     login_by_name: Mapping[str, ListedSsh] = field(default_factory=dict)
@@ -62,20 +66,46 @@ class _Table:
         for column in self.columns_by_role.get(role, ()):
             if column.index in row.struck_through_columns and role != "name":
                 continue
-            if column.index < len(row.cells) and (cell := values.without_placeholder(row.cells[column.index])):
-                yield cell
+            if column.index < len(row.cells) and values.without_placeholder(row.cells[column.index]):
+                yield row.cells[column.index]
+
+    @cached_property
+    def user_names(self) -> frozenset[str]:
+        logins = ((self.cell(row, "user"), self.cell(row, "password")) for row in self.rows)
+        return frozenset(user for user, password in logins if password and not user.endswith(password))
+
+    @cached_property
+    def names_in_use(self) -> frozenset[str]:
+        return frozenset(self.cell(row, "name").lower() for row in self.rows if not _why_retired(self, row))
+
+    @cached_property
+    def _switch_columns(self) -> list[int]:
+        return [index for index, title in enumerate(self.titles) if normalise_text(title) in SWITCH_TITLES]
+
+    def why_disabled(self, row: SheetRow) -> str:
+        """Return why a row is switched off, or ""."""
+        reasons = (why_disabled(self.titles[at], row.cells[at]) for at in self._switch_columns if at < len(row.cells))
+        return next(filter(None, reasons), "")
 
     def continues_previous_row(self, row: SheetRow, machine: ListedMachine) -> bool:
-        """Whether a row without a name is another NIC of the machine above.
+        """Whether a row without a name is about the machine above, as that of a further NIC is."""
+        name_columns = self.columns_by_role["name"]
+        is_marked = any(column.index < len(row.cells) and row.cells[column.index] for column in name_columns)
+        if is_marked or self.is_every_row_a_machine:
+            return False
+        nic_columns = self.columns_by_role.get("mac") or self.columns_by_role.get("interface")
+        if not nic_columns or nic_columns[0].index < name_columns[0].index:
+            return False
+        is_nic_of_bmc = not machine.proves_existence
+        has_own_ip = machine.ip and "interface" not in self.columns_by_role
+        return is_nic_of_bmc or not (machine.bmc or (machine.unit and machine.macs) or has_own_ip)
 
-        Otherwise its machine has no name.
-        """
-        names, macs = self.columns_by_role["name"][0].index, self.columns_by_role["mac"][0].index
-        marked = any(
-            column.index < len(row.cells) and row.cells[column.index] for column in self.columns_by_role["name"]
-        )
-        own = machine.bmc or machine.unit or (machine.ip and "interface" not in self.columns_by_role)
-        return names < macs and not (marked or own or self.is_every_row_a_machine)
+
+class _Entry(NamedTuple):
+    """A row, and what it says about its machine."""
+
+    row: SheetRow
+    machine: ListedMachine
 
 
 def machines_of_sheet(
@@ -120,7 +150,7 @@ def machines_of_sheet(
             cells = (cell for column in columns if id(column) not in used for cell in column.cells)
             notes.explained_addresses.update(value for cell in cells for value, _ in find_addresses(cell))
         if "name" in roles:
-            table = _Table(roles, _fill_in_racks(block.rows, roles), bool(titles), login_by_name or {})
+            table = _Table(roles, block_titles, _fill_in_racks(block.rows, roles), bool(titles), login_by_name or {})
             machines = list(_machines_of_table(table, notes))
             found += machines
             if machines:  # else it is no table of machines, and what looks like a title may be a password
@@ -208,81 +238,97 @@ def _fill_racks_downwards(rows: Sequence[SheetRow], rack: int) -> list[SheetRow]
 
 
 def _machines_of_table(table: _Table, notes: ImportNotes) -> Iterator[ListedMachine]:
-    previous_name = ""
+    taken: list[_Entry] = []
+    for group in _group_rows_by_machine(table):
+        if not _accept_machine(table, group, notes):
+            continue
+        for row, machine in group:
+            if why := table.why_disabled(row) or _why_retired(table, row):  # of a single NIC
+                notes.add_remark(f"{row.place}: this row of {machine.name} is skipped: {why}")
+                _mark_addresses_explained(row, notes)
+                continue
+            taken.append(_Entry(row, machine))
+            _report_struck_cells(table, row, machine, notes)
+            _report_invalid_cells(table, row, machine, notes)
+            cells = {role: table.cell(row, role) for role in ("bmc", "ip", "provisioning_ip", "production_ip", "unit")}
+            yield from expand_machine_range(machine, _bmc_settings_of_row(table, row), cells, notes)
+    if hidden := [entry for entry in taken if entry.row.is_hidden]:
+        names = join_first_few(list(dict.fromkeys(entry.machine.name for entry in hidden)), 20)
+        notes.add_question(hidden[0].row.place, f"found hidden rows, which are taken like the others: {names}")
+    _report_doubtful_passwords([entry.machine for entry in taken], notes)
+
+
+def _group_rows_by_machine(table: _Table) -> list[list[_Entry]]:
+    """Return the rows of each machine: its first one, and those of its further NICs, which get its name."""
+    groups: list[list[_Entry]] = [[]]
     heading_rack = ""
-    passwords_without_user: list[str] = []
-    hidden: list[tuple[str, str]] = []
-    in_use = {table.cell(row, "name").lower() for row in table.rows if not _why_retired(table, row)}
     for row in table.rows:
         filled = [cell for cell in row.cells if cell]
-        if rack := rack_of_heading_row(row):
-            heading_rack = rack
-            continue
+        rack = rack_of_heading_row(row)
         is_total = any(map(_TOTAL_ROW_RE.fullmatch, filled[:2])) and not any(find_addresses(" ".join(filled)))
-        if not filled or is_total:
-            previous_name = ""
+        if rack or is_total or not filled:
+            heading_rack = rack or heading_rack
+            groups.append([])
             continue
         machine = _as_bmc_entry_if_bmc_nic(_machine_of_row(table, row, heading_rack), table, row)
-        if "password" in concepts_in(machine.name) and not (machine.macs or machine.bmc or machine.ip):
-            continue  # a setting, whose value must not be shown
-        if not machine.name:
-            if previous_name and machine.macs and table.continues_previous_row(row, machine):
-                yield replace(machine, name=previous_name)  # another card of the machine in the row above
-            elif machine.macs or machine.bmc:
-                known = machine.macs[0] if machine.macs else machine.bmc.address if machine.bmc else ""
-                notes.add_question(row.place, f"{known} has no name, and is skipped")
-                _mark_addresses_explained(row, notes)
+        if machine.name or not groups[-1] or not table.continues_previous_row(row, machine):
+            groups.append([_Entry(row, machine)])
+        elif machine.macs or machine.bmc or machine.bmc_macs or table.cell(row, "mac"):
+            groups[-1].append(_Entry(row, replace(machine, name=groups[-1][0].machine.name)))
+    return [group for group in groups if group]
+
+
+def _accept_machine(table: _Table, group: Sequence[_Entry], notes: ImportNotes) -> bool:
+    """Return whether the rows describe a machine. Otherwise, note why they are skipped."""
+    row, machine = group[0]
+    name, place = machine.name, row.place
+    nics = [address for _, each in group for address in (*each.macs, *([each.bmc.address] if each.bmc else []))]
+    has_address = bool(nics or machine.system_ip or machine.ssh.address)
+    kind = table.cell(row, "kind")
+    has_row_per_nic = "interface" in table.columns_by_role
+    if not name:
+        if not nics:
+            return False
+        notes.add_question(place, f"{nics[0]} has no name, and is skipped")
+    elif "password" in concepts_in(name) and not has_address:
+        return False  # a setting, whose value must not be shown
+    elif not has_row_per_nic and NON_MACHINE_KIND_RE.search(kind):
+        notes.skip_non_machine(name, place, kind)
+    elif (why := _why_retired(table, row)) and name.lower() not in table.names_in_use:
+        notes.skip_non_machine(name, place, why)
+    elif why := why or ("" if has_row_per_nic else table.why_disabled(row)):
+        notes.add_remark(f"{place}: this row of {name} is skipped: {why}")
+    elif not has_address and not _may_be_a_name(name):
+        return False
+    elif not has_address and sum(map(bool, row.cells)) < 2 and not table.is_every_row_a_machine:
+        if re.search("[0-9]", name) and name in row.cells:
+            notes.add_remark(f"{place}: {name} is skipped: its row has nothing else")
+        return False
+    elif not nics and (kind_match := NON_MACHINE_KIND_RE.search(name)):
+        notes.skip_non_machine(name, place, f'"{kind_match[0]}" in its name, and neither BMC nor MAC address')
+    elif _SPREADSHEET_DATE_RE.fullmatch(name):
+        notes.add_question(place, f'found "{name}", expected a name: a spreadsheet makes dates of some; skipped')
+    else:
+        return True
+    for entry in group:
+        _mark_addresses_explained(entry.row, notes)
+    return False
+
+
+def _report_doubtful_passwords(machines: Sequence[ListedMachine], notes: ImportNotes) -> None:
+    """Ask about passwords that are taken as they stand, but may be meant otherwise."""
+    affected: dict[str, list[ListedMachine]] = {}
+    for machine in machines:
+        if machine.bmc is None or not (password := machine.bmc.password.literal):
             continue
-        kind = table.cell(row, "kind")
-        other = "interface" not in table.columns_by_role and NON_MACHINE_KIND_RE.search(kind)
-        if why := (kind if other else _why_retired(table, row)):
-            if other or machine.name.lower() not in in_use:
-                notes.skip_non_machine(machine.name, row.place, why)
-            else:
-                notes.add_remark(f"{row.place}: this row of {machine.name} is skipped: {why}")
-            _mark_addresses_explained(row, notes)
-            previous_name = ""
-            continue
-        _report_struck_cells(table, row, machine, notes)
-        has_address = machine.macs or machine.bmc or machine.system_ip or machine.ssh.address
-        if not has_address and not _may_be_a_name(machine.name):
-            continue
-        if not has_address and len(filled) < 2 and not table.is_every_row_a_machine:
-            if re.search("[0-9]", machine.name) and machine.name == filled[0]:
-                notes.add_remark(f"{row.place}: {machine.name} is skipped: its row has nothing else")
-            continue
-        if not (machine.macs or machine.bmc) and (kind_match := NON_MACHINE_KIND_RE.search(machine.name)):
-            notes.skip_non_machine(
-                machine.name, row.place, f'"{kind_match[0]}" in its name, and neither BMC nor MAC address'
-            )
-            _mark_addresses_explained(row, notes)
-            continue
-        if _SPREADSHEET_DATE_RE.fullmatch(machine.name):
-            notes.add_question(
-                row.place, f'found "{machine.name}", expected a name: a spreadsheet makes dates of some; skipped'
-            )
-            _mark_addresses_explained(row, notes)
-            continue
-        previous_name = machine.name
-        hidden += [(row.place, machine.name)] * row.is_hidden
-        _report_invalid_cells(table, row, machine, notes)
-        if (
-            machine.bmc
-            and not machine.bmc.username
-            and _USER_AND_PASSWORD_RE.fullmatch(machine.bmc.password.literal or "")
-        ):
-            passwords_without_user.append(f"{row.place}: {machine.name}")
-        cells = {role: table.cell(row, role) for role in ("bmc", "ip", "provisioning_ip", "production_ip", "unit")}
-        yield from expand_machine_range(machine, _bmc_settings_of_row(table, row), cells, notes)
-    if hidden:
-        names = join_first_few([name for _, name in hidden], 20)
-        notes.add_question(hidden[0][0], f"found hidden rows, which are taken like the others: {names}")
-    if passwords_without_user:
-        more = f" ({len(passwords_without_user)} such cells)" if len(passwords_without_user) > 1 else ""
-        place, _, name = passwords_without_user[0].rpartition(": ")
-        notes.add_question(
-            place, f"{name}: found no known user in the cell of the password: all of it is the password{more}"
-        )
+        if why := why_password_is_doubtful(password):
+            affected.setdefault(f"the password {why}, which is kept", []).append(machine)
+        elif not machine.bmc.username and USER_AND_PASSWORD_RE.fullmatch(password):
+            doubt = "found no known user in the cell of the password: all of it is the password"
+            affected.setdefault(doubt, []).append(machine)
+    for doubt, (first, *others) in affected.items():
+        more = f" ({len(others) + 1} such cells)" if others else ""
+        notes.add_question(first.place, f"{first.name}: {doubt}{more}")
 
 
 def _why_retired(table: _Table, row: SheetRow) -> str:
@@ -377,13 +423,13 @@ def _parse_mac_cell(cell: str) -> tuple[str, ...]:
 
 def _bmc_settings_of_row(table: _Table, row: SheetRow) -> ListedBmc:
     """Return the row's BMC settings other than the address."""
-    user, password = table.cell(row, "user"), table.cell(row, "password")
     titled = any({"user", "password"} <= column.title_concepts for column in table.columns_by_role.get("password", ()))
-    if not user and titled and _USER_AND_PASSWORD_RE.fullmatch(password):
-        user, password = password, ""
-    if both := _USER_AND_PASSWORD_RE.fullmatch(user):
-        known = password or _USUAL_BMC_USER_RE.fullmatch(both[1]) or re.search(r"\s[/:,;|]\s", user)
-        user, password = (both[1], password or both[2]) if known else ("", user)
+    user, password = split_login(
+        table.cell(row, "user"),
+        table.cell(row, "password"),
+        may_hold_both=titled,
+        user_names=table.user_names,
+    )
     login = ListedBmc(
         driver=values.parse_driver(table.cell(row, "driver")),
         username=user,

@@ -14,9 +14,8 @@ from typing import Final, NamedTuple
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import UnreadableListError
 from plasmatui.importing.size_limits import CELL_SEPARATORS, MAX_ROWS
+from plasmatui.importing.tables.cell_text import MAX_CELL_CHARS, clean_cell
 
-MAX_CELL_CHARS: Final = 1000
-"""Most characters of a cell that are read. A card's name and address take fifty."""
 _MAX_LINE_CHARS: Final = 5000
 """Most characters of a line in a table without separators."""
 _HORIZONTAL_RULE_RE: Final = re.compile(r"[\s|+:=-]*-[\s|+:=-]*")
@@ -26,7 +25,6 @@ _EXCEL_CARRIAGE_RETURN: Final = "_x000D_"
 """Excel's escape for a carriage return, which converters such as pandas leave in the text."""
 _ESCAPED_BAR: Final = "\uffff"
 """Stands for Markdown's `\\|` while a row is split."""
-_TEXT_FORMULA_RE: Final = re.compile(r'="(.*)"', re.S)
 
 
 class TextRun(NamedTuple):
@@ -101,9 +99,14 @@ def read_table(source: SourceFile) -> Sheet | None:
     if separator == "|":
         text = text.replace("\\|", _ESCAPED_BAR)
     reader = csv.reader(io.StringIO(text), delimiter=separator, skipinitialspace=True)
+    is_padded = separator == "|" or _is_padded(text, separator)
+    lines = text.split("\n") if is_padded else []
     line = 1
     try:
         for cells in reader:
+            if is_padded:
+                written = "\n".join(lines[line - 1 : reader.line_num])
+                cells = [cell if f'"{cell}"' in written else cell.strip() for cell in cells]
             if separator == "|" and _HORIZONTAL_RULE_RE.fullmatch("|".join(cells)):
                 cells = []
             if not (found and line == 1):
@@ -116,6 +119,14 @@ def read_table(source: SourceFile) -> Sheet | None:
     return Sheet("", tuple(rows))
 
 
+def _is_padded(text: str, separator: str) -> bool:
+    """Whether most lines have blanks beside their cells, so that those are no part of a password."""
+    lines = [line for line in text[:100_000].split("\n") if line.strip()]
+    mark = re.escape(separator)
+    padding = re.compile(" (?:\t|$)" if separator == "\t" else f"[ \t](?:{mark}|$)|{mark}\t")
+    return sum(padding.search(line) is not None for line in lines) * 2 > len(lines)
+
+
 def _make_row(place: str, texts: Sequence[str], *, is_markdown: bool) -> SheetRow:
     cells = [_parse_text_cell(text, is_markdown=is_markdown) for text in texts]
     struck = frozenset(index for index, (_, is_struck) in enumerate(cells) if is_struck)
@@ -124,7 +135,7 @@ def _make_row(place: str, texts: Sequence[str], *, is_markdown: bool) -> SheetRo
 
 def _parse_text_cell(text: str, *, is_markdown: bool) -> tuple[str, bool]:
     """Read a cell. Markdown strikes out `~~like this~~`. In other tables that may be a part of a password."""
-    text = text.replace(_EXCEL_CARRIAGE_RETURN, " ").replace(_ESCAPED_BAR, "|")
+    text = text.replace(_EXCEL_CARRIAGE_RETURN, "\r").replace(_ESCAPED_BAR, "|")
     if "~~" not in text or not (is_markdown or _MARKDOWN_STRIKETHROUGH_RE.fullmatch(text.strip())):
         return clean_cell(text), False
     return join_text_runs(
@@ -147,13 +158,6 @@ def _check_quotes(source: SourceFile, separator: str) -> None:
             raise UnreadableListError(
                 f"{source.place_of_line(line)}: found a quotation mark that nothing closes"
             ) from None
-
-
-def clean_cell(text: str) -> str:
-    """Remove the marks with which spreadsheets protect text from conversion."""
-    text = re.sub(r"(?i)<br ?/?>", " ", text[:MAX_CELL_CHARS]).strip().strip("\ufeff\u200b").replace("\xa0", " ")
-    formula = _TEXT_FORMULA_RE.fullmatch(text)
-    return " ".join((formula[1] if formula else text).removeprefix("'").split())
 
 
 def _detect_separator(text: str) -> str:

@@ -12,9 +12,10 @@ from typing import Final
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import UnreadableListError
 from plasmatui.importing.size_limits import MAX_CELLS
+from plasmatui.importing.tables.cell_text import MAX_CELL_CHARS, clean_cell
 from plasmatui.importing.tables.grid import MAX_SHEETS, SheetGrid, XmlAttributes, parse_xml_part
 from plasmatui.importing.tables.styles import ExcelCellStyle, is_property_on, read_styles
-from plasmatui.importing.tables.text_tables import MAX_CELL_CHARS, Sheet, TextRun, clean_cell, join_text_runs
+from plasmatui.importing.tables.text_tables import Sheet, TextRun, join_text_runs
 
 _CELL_REFERENCE_RE: Final = re.compile(r"([A-Z]{1,3})([0-9]{1,7})")
 _UTF16_ESCAPE_RE: Final = re.compile(r"_x([0-9A-Fa-f]{4})_")

@@ -20,8 +20,8 @@ _MAX_NESTING_DEPTH: Final = 32
 
 
 @dataclass
-class _DhcpdHost:
-    """A `host` declaration."""
+class DhcpdBlock:
+    """A declaration such as `host` or `lease`, with the words of each statement in it."""
 
     name: str
     line: int
@@ -31,12 +31,18 @@ class _DhcpdHost:
 
 def is_dhcpd(source: SourceFile) -> bool:
     """Whether a text declares hosts in the form of dhcpd.conf(5)."""
-    return re.search(r"(?m)^[^#\n]*?\bhost\s+[^\s{}]+\s*\{[^{}]*\bhardware\s+\w+\s", source.text) is not None
+    return (
+        re.search(r"(?m)^[^#\n]*?\bhost\s+[^\s{}]+\s*\{(?:\"[^\"\n]*\"|[^{}\"])*?\bhardware\s+\w+\s", source.text)
+        is not None
+    )
 
 
 def read_dhcpd(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the hosts of a dhcpd.conf with their MAC addresses and IP addresses."""
-    for host in _parse_dhcpd_hosts(source):
+    for host in parse_dhcpd_blocks(source, "host"):
+        if ["deny", "booting"] in host.statements or ["ignore", "booting"] in host.statements:
+            notes.skip_disabled_entry(source.place_of_line(host.line), "it gets no answer")
+            continue
         macs: tuple[str, ...] = ()
         ip = name = full_name = ""
         for words in host.statements:
@@ -68,11 +74,11 @@ def _choose_host_name(declared: str, sent: str) -> str:
     return sent if values.is_host_name(sent) and not concepts_in(declared) & {"bmc", "management"} else declared
 
 
-def _parse_dhcpd_hosts(source: SourceFile) -> Iterator[_DhcpdHost]:
-    """Parse the text. Statements are words up to a semicolon; blocks can be nested."""
+def parse_dhcpd_blocks(source: SourceFile, keyword: str) -> Iterator[DhcpdBlock]:
+    """Return the declarations of one kind. Statements are words up to a semicolon; blocks can be nested."""
     words: list[str] = []
     depth, line = 0, 1
-    host: _DhcpdHost | None = None
+    block: DhcpdBlock | None = None
     for token in _DHCPD_TOKEN_RE.finditer(source.text):
         if token[4]:
             raise UnreadableListError(f"{source.place_of_line(line)}: found a quotation mark that nothing closes")
@@ -85,21 +91,21 @@ def _parse_dhcpd_hosts(source: SourceFile) -> Iterator[_DhcpdHost]:
                 raise UnreadableListError(
                     f"{source.place_of_line(line)}: found more than {_MAX_NESTING_DEPTH} levels of braces"
                 )
-            if len(words) > 1 and words[0].lower() == "host":
-                host = _DhcpdHost(words[1], line, depth)
+            if len(words) > 1 and words[0].lower() == keyword:
+                block = DhcpdBlock(words[1], line, depth)
             words = []
         elif mark in (";", "}"):
-            if host is not None and words:
-                host.statements.append(words)
+            if block is not None and words:
+                block.statements.append(words)
             words = []
             if mark == "}":
-                if host is not None and host.depth == depth:
-                    yield host
-                    host = None
+                if block is not None and block.depth == depth:
+                    yield block
+                    block = None
                 depth -= 1
         line += token[0].count("\n")
-    if host is not None:  # the text is a part of a file
-        yield host
+    if block is not None:  # the text is a part of a file
+        yield block
 
 
 # --- Kea --------------------------------------------------------------------------------------------------------------

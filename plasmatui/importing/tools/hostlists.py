@@ -97,10 +97,13 @@ def is_slurm(source: SourceFile) -> bool:
     return re.search(r"(?im)^[ \t]*NodeName\s*=\s*\S", source.text) is not None
 
 
-def read_slurm(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
+def read_slurm(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the nodes with their addresses."""
     for number, line in enumerate(source.text.split("\n"), 1):
         if match := _SLURM_NODE_LINE_RE.fullmatch(line.partition("#")[0]):
+            if re.search(r"(?i)\sState\s*=\s*FUTURE", match[2]):
+                notes.skip_disabled_entry(source.place_of_line(number), "State=FUTURE")
+                continue
             names = _expand_slurm_list(match[1])
             address_match = _SLURM_NODE_ADDRESS_RE.search(match[2])
             addresses = expand_addresses(address_match[1], len(names)) if address_match else []

@@ -1,4 +1,4 @@
-"""Read lists of monitoring and console servers: Nagios and Icinga 1, targets of Prometheus, conserver.cf."""
+"""Read lists of monitoring servers: Nagios and Icinga 1, and targets of Prometheus."""
 
 from __future__ import annotations
 
@@ -13,12 +13,10 @@ from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
 from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.records import machines_of_records
 
-_COMMENT_RE: Final = re.compile(r"(?m)(?:^|(?<=;))[ \t]*#.*")
-"""A comment in place of a setting. A password may contain `#`."""
-
 # --- Nagios -----------------------------------------------------------------------------------------------------------
 
-_NAGIOS_HOST_RE: Final = re.compile(r"(?m)^[ \t]*define\s+host\s*\{([^{}]*)\}")
+_NAGIOS_HOST_RE: Final = re.compile(r"(?m)^[ \t]*define\s+host\s*\{(.*\n(?:(?![ \t]*(?:\}|define\s)).*\n)*)")
+"""A definition ends at a line that begins with a brace. Values may contain braces."""
 
 
 def is_nagios(source: SourceFile) -> bool:
@@ -29,13 +27,15 @@ def is_nagios(source: SourceFile) -> bool:
 def read_nagios(source: SourceFile, notes: ImportNotes) -> list[ListedMachine]:
     """Read the hosts. Own variables (`_IPMI_ADDRESS`) are read like columns."""
     records: list[tuple[str, MappingValue]] = []
-    for host in _NAGIOS_HOST_RE.finditer(source.text):
+    for host in _NAGIOS_HOST_RE.finditer(f"{source.text}\n"):
         line = source.text.count("\n", 0, host.start()) + 1
-        lines = _COMMENT_RE.sub("", host[1]).split("\n")
-        pairs = [part for text in lines if len(part := text.partition(";")[0].split(None, 1)) == 2]
+        lines = [re.split(r"(?<!\\);", text)[0].replace(r"\;", ";") for text in host[1].split("\n")]
+        pairs = [part for text in lines if len(part := text.split(None, 1)) == 2 and not part[0].startswith("#")]
         record = MappingValue({key.strip("_"): ScalarValue(value.strip(), line) for key, value in pairs})
         record.line = line
-        if name := record.pop("host_name", None):
+        if record.get("register") == "0":
+            notes.skip_disabled_entry(source.place_of_line(line), "register 0")
+        elif name := record.pop("host_name", None):
             records.append(
                 (str(name), MappingValue({k: v for k, v in record.items() if k not in ("alias", "use", "parents")}))
             )
@@ -87,37 +87,3 @@ def read_prometheus_targets(source: SourceFile, _: ImportNotes) -> Iterator[List
                 )
             elif host:
                 yield ListedMachine(name, source.place_of_line(target.line), ip=values.parse_ipv4(host), rack=rack)
-
-
-# --- conserver.cf(5) --------------------------------------------------------------------------------------------------
-
-_CONSERVER_BLOCK_RE: Final = re.compile(r"(?m)(?:^|[;}])[ \t]*(console|default)\s+([\w.*-]+)\s*\{([^{}]*)\}")
-_CONSERVER_SETTING_RE: Final = re.compile(r'\s*(\w+)\s+("[^"]*"|[^;]*?)\s*;')
-
-
-def is_conserver(source: SourceFile) -> bool:
-    """Whether a text is the configuration of conserver."""
-    return any(console[1] == "console" for console in _CONSERVER_BLOCK_RE.finditer(source.text))
-
-
-def read_conserver(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
-    """Read the consoles over IPMI, which name the machine and its BMC."""
-    defaults: dict[str, dict[str, str]] = {}
-    for block in _CONSERVER_BLOCK_RE.finditer(source.text):
-        given = dict(defaults.get("*", {}))
-        for key, value in _CONSERVER_SETTING_RE.findall(_COMMENT_RE.sub("", block[3])):
-            given |= defaults.get(value, {}) if key == "include" else {key: value.strip('"')}
-        name, place = block[2], source.place_of_line(source.text.count("\n", 0, block.start(2)) + 1)
-        if block[1] == "default":
-            defaults[name] = given
-            continue
-        command = given.get("exec", "") if given.get("type") == "exec" else ""
-        options = dict(re.findall(r"\s-([HUP])\s*(\S+)", command)) if "ipmi" in command else {}
-        if given.get("type") == "ipmi":
-            options = {"H": given.get("host", ""), "U": given.get("username", ""), "P": given.get("password", "")}
-        address = options.get("H", "").replace("&", name)
-        if not address:
-            notes.add_remark(f"{place}: {name} is skipped: its console is not over IPMI")
-            continue
-        login = values.with_password(ListedBmc(driver="ipmi", username=options.get("U", "")), options.get("P", ""))
-        yield ListedMachine(name, place, bmc=values.parse_bmc(address, login))

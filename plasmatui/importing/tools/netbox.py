@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from plasmatui.importing import values
@@ -18,7 +19,7 @@ from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine, UnreadableListError
 from plasmatui.importing.nics import ListedNic, with_nics
 from plasmatui.importing.tables.text_tables import read_table
-from plasmatui.importing.title_words import NON_MACHINE_KIND_RE, concepts_in, normalise_text
+from plasmatui.importing.title_words import NON_MACHINE_KIND_RE, concepts_in, normalise_text, why_disabled
 
 _DEVICE_TITLES: Final = ("device", "parent")
 _MANAGEMENT_ONLY_TITLES: Final = ("management only", "mgmt only")
@@ -29,6 +30,14 @@ _ADDRESS_TITLES: Final = ("ip addresses", "ip address")
 def _is_bmc_interface(name: str, management_only: str) -> bool:
     """Whether an interface belongs to the BMC. For a server, `Management only` means that."""
     return management_only.lower() in ("true", "yes", "1", "✔") or "bmc" in concepts_in(name)
+
+
+def _without_disabled_addresses(nic: ListedNic, enabled: str, place: str, notes: ImportNotes) -> ListedNic:
+    """Remove the IP addresses of a disabled interface. Its MAC address is still the machine's."""
+    if not nic.ip or not why_disabled("enabled", enabled):
+        return nic
+    notes.add_remark(f"{place}: {nic.ip} is skipped: its interface is disabled")
+    return replace(nic, ip="")
 
 
 def _interface_columns(source: SourceFile) -> dict[str, int]:
@@ -53,7 +62,7 @@ def is_interface_table(source: SourceFile) -> bool:
         return False
 
 
-def read_interface_table(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
+def read_interface_table(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the devices' data from their interfaces."""
     titles, sheet = _interface_columns(source), read_table(source)
     assert sheet is not None
@@ -68,6 +77,7 @@ def read_interface_table(source: SourceFile, _: ImportNotes) -> Iterator[ListedM
             cell(*_ADDRESS_TITLES),
             is_bmc=_is_bmc_interface(cell("name"), cell(*_MANAGEMENT_ONLY_TITLES)),
         )
+        nic = _without_disabled_addresses(nic, cell("enabled"), row.place, notes)
         if name := cell(*_DEVICE_TITLES):
             yield with_nics(ListedMachine(name, row.place, proves_existence=False), [nic])
 
@@ -100,6 +110,7 @@ def read_netbox(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachin
                 addresses,
                 is_bmc=_is_bmc_interface(scalar_at(item, "name"), scalar_at(item, "mgmt_only")),
             )
+            nic = _without_disabled_addresses(nic, scalar_at(item, "enabled"), place, notes)
             yield with_nics(ListedMachine(_text_or_object_name(item, "device"), place, proves_existence=False), [nic])
         elif isinstance(item.get("assigned_object"), MappingValue) and "address" in item:
             interface = item["assigned_object"]

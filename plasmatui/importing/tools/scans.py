@@ -16,6 +16,7 @@ from plasmatui.importing.documents import DocumentValue, ListValue, MappingValue
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
 from plasmatui.importing.merge_entries import machine_name_of_bmc
+from plasmatui.importing.tools.dhcp import parse_dhcpd_blocks
 
 _IPMI_PORT: Final = "623"
 
@@ -160,7 +161,9 @@ def read_neighbours(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachin
 
 _ROUTEROS_LEASE_RE: Final = re.compile(r"\s*(?:add|[0-9]+)\s.*\bmac-address=.*")
 _ROUTEROS_TITLES_RE: Final = re.compile(r"\s*#\s+ADDRESS\s+MAC-ADDRESS\s.*\bHOST-NAME\b.*")
-_DHCPD_LEASE_RE: Final = re.compile(r"(?m)^lease\s+([0-9.]+)\s*\{([^{}]*)\}")
+_DHCPD_LEASE_RE: Final = re.compile(r"(?m)^lease\s+[0-9.]+\s*\{")
+_UNUSED_LEASE_STATES: Final = ("free", "backup", "abandoned")
+_ROUTEROS_DISABLED_FLAG_RE: Final = re.compile(r"\s*[0-9]+\s+[A-Z ]*?X[A-Z]*\s")
 
 
 def is_routeros(source: SourceFile) -> bool:
@@ -177,6 +180,9 @@ def read_routeros(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMach
     for line in joined.split("\n"):
         place, number = source.place_of_line(number), number + 1 + line.count("\0")
         line = line.replace("\0", "")
+        if _ROUTEROS_DISABLED_FLAG_RE.match(line):
+            notes.skip_disabled_entry(place, "flag X")
+            continue
         if _ROUTEROS_TITLES_RE.fullmatch(line):
             column = line.index("HOST-NAME")
         elif column and (lease := re.match(r"\s*[0-9]+\s.*?([0-9.]{7,15})\s+([0-9A-Fa-f:]{17})\s", line)):
@@ -190,6 +196,9 @@ def read_routeros(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMach
             notes.add_question(place, "found a quotation mark that nothing closes; the lease is skipped")
             continue
         if "mac-address" not in pairs:  # such as a firewall rule with `src-mac-address`
+            continue
+        if pairs.get("disabled") == "yes":
+            notes.skip_disabled_entry(place, "disabled=yes")
             continue
         remark = "-".join(pairs.get("comment", "").split())
         name = remark if values.is_host_name(remark) else pairs.get("host-name", "")
@@ -208,7 +217,7 @@ def is_reservations(source: SourceFile) -> bool:
     )
 
 
-def read_reservations(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
+def read_reservations(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read machines from the DHCP reservations of Windows (`netsh dhcp server dump`) or OpenWrt."""
     for number, line in enumerate(source.text.split("\n"), 1):
         if found := _NETSH_RESERVATION_RE.fullmatch(line):
@@ -222,26 +231,25 @@ def read_reservations(source: SourceFile, _: ImportNotes) -> Iterator[ListedMach
         settings = re.findall(r"""(?m)^[ \t]*(?:option|list)\s+(\w+)\s+['"]?([^'"\n]*)""", host[1])
         pairs = dict(settings) | {"mac": " ".join(value for key, value in settings if key == "mac")}
         place = source.place_of_line(source.text.count("\n", 0, host.start()) + 1)
+        if pairs.get("enable") == "0" or pairs.get("ip") == "ignore":
+            notes.skip_disabled_entry(place, "it gets no address")
+            continue
         macs, ip = values.macs_in(pairs.get("mac", "")), values.parse_ipv4(pairs.get("ip", ""))
         yield ListedMachine(pairs.get("name", ""), place, macs, provisioning_ip=ip)
 
 
 def is_dhcpd_leases(source: SourceFile) -> bool:
     """Whether a text is dhcpd.leases(5)."""
-    return any("hardware ethernet" in lease[2] for lease in _DHCPD_LEASE_RE.finditer(source.text[:1_000_000]))
+    return _DHCPD_LEASE_RE.search(source.text, 0, 1_000_000) is not None and "hardware ethernet" in source.text
 
 
 def read_dhcpd_leases(source: SourceFile, _: ImportNotes) -> Iterator[ListedMachine]:
     """Read the last lease of each address."""
     found: dict[str, ListedMachine] = {}
-    line = end = 0
-    for lease in _DHCPD_LEASE_RE.finditer(source.text):
-        line, end = line + source.text.count("\n", end, lease.start()), lease.start()
-        name_match = re.search(r'client-hostname\s+"([^"]*)"', lease[2])
-        mac_match = re.search(r"hardware ethernet\s+([0-9A-Fa-f:]+)", lease[2])
-        found.pop(lease[1], None)
-        if mac_match and not re.search(r"(?<!next )(?<!rewind )binding state (?:free|backup|abandoned)", lease[2]):
-            found[lease[1]] = _machine_of_device(
-                source.place_of_line(line + 1), name_match[1] if name_match else "", lease[1], mac_match[1]
-            )
+    for lease in parse_dhcpd_blocks(source, "lease"):
+        last_words = {" ".join(words[:-1]): words[-1] for words in lease.statements}
+        found.pop(lease.name, None)
+        if "hardware ethernet" in last_words and last_words.get("binding state") not in _UNUSED_LEASE_STATES:
+            name, mac = last_words.get("client-hostname", ""), last_words["hardware ethernet"]
+            found[lease.name] = _machine_of_device(source.place_of_line(lease.line), name, lease.name, mac)
     yield from found.values()

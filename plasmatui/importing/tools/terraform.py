@@ -15,6 +15,7 @@ from plasmatui.importing.documents import (
     mappings_at,
     read_documents,
     scalar_at,
+    unescape_json_string,
     walk_mappings,
 )
 from plasmatui.importing.files import SourceFile
@@ -30,6 +31,7 @@ _HCL_TOKEN_RE: Final = re.compile(
     r"|(?P<bare>[^\s{}\[\](),=:\"#]+)|(?P<other>.)",
     re.S,
 )
+_TEMPLATE_RE: Final = re.compile(r"(?<!\$)\$\{|(?<!%)%\{")
 _MAX_NESTING_DEPTH: Final = 32
 _CLOUD_RESOURCE_TYPE_RE: Final = re.compile(
     r"(?:aws|azurerm|google|vsphere|proxmox|openstack_compute|hcloud|digitalocean|oci|linode|vultr)_"
@@ -62,6 +64,8 @@ def read_terraform_or_icinga(source: SourceFile, notes: ImportNotes) -> list[Lis
                 name = scalar_at(record, "hostname") or scalar_at(record, "name") or label
                 if _CLOUD_RESOURCE_TYPE_RE.match(kind):
                     notes.skip_non_machine(name, source.place_of_line(record.line), f"a resource of type {kind}")
+                elif scalar_at(record, "count") == "0":
+                    notes.skip_disabled_entry(source.place_of_line(record.line), "count = 0")
                 else:
                     records.append((name, _without_name_keys(record)))
     made = SourceFile(source.name, b"", source.text)
@@ -77,6 +81,10 @@ def _without_name_keys(record: MappingValue) -> MappingValue:
         made["ssh"] = made.pop("connection")
     made.line = record.line
     return made
+
+
+def _unescape(text: str) -> str:
+    return unescape_json_string(text).replace("$${", "${").replace("%%{", "%{")
 
 
 class _HclParser:
@@ -152,7 +160,7 @@ class _HclParser:
                 )
                 found.append(ScalarValue("", self._line) if is_computed else items)
             elif kind == "text":
-                found.append(ScalarValue("" if "${" in text or "%{" in text else text, self._line))
+                found.append(ScalarValue("" if _TEMPLATE_RE.search(text) else _unescape(text), self._line))
             elif kind == "bare" and re.fullmatch(r"[0-9.]+|true|false", text):
                 found.append(ScalarValue(text, self._line))
             else:

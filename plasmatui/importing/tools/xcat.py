@@ -12,6 +12,7 @@ from plasmatui.importing import values
 from plasmatui.importing.documents import ListValue, MappingValue, mapping_at, scalar_at
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
+from plasmatui.importing.tables.cell_text import as_written
 from plasmatui.importing.tables.text_tables import read_table
 
 _OBJECT_HEADER_RE: Final = re.compile(r"\s*(?:Object name: *(\S+)|([^\s:=#]+):)\s*")
@@ -101,7 +102,7 @@ def read_tabdump(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachi
     sheet = read_table(source)
     table = list(dropwhile(lambda row: row.cells[:1] != ("#node",), sheet.rows if sheet else ()))
     titles = [title.lstrip("#") for title in table[0].cells] if table else []
-    rows = [(row, dict(zip(titles, row.cells, strict=False))) for row in table[1:]]
+    rows = [(row, dict(zip(titles, map(as_written, row.cells), strict=False))) for row in table[1:]]
     rows = [(row, given) for row, given in rows if given.get("node") and given.get("disable", "") in ("", "0", "no")]
     if "groups" in titles:
         for row, given in rows:

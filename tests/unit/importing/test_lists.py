@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
+from xml.sax.saxutils import escape
 
 import pytest
 
@@ -14,7 +16,7 @@ from plasmatui.importing.write import render_inventory
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.sections.bmcs import bmc_label
-from tests.unit.importing.sheets import xlsx
+from tests.unit.importing.sheets import ods, ods_row, xlsx
 
 LISTS = sorted((Path(__file__).parent / "lists").glob("*.txt"))
 
@@ -69,8 +71,8 @@ def test_list(case: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
         assert secret not in "\n".join([text, *notes.remarks, *notes.open_questions])
 
 
-def password_in(text: str, tmp_path: Path) -> str | None:
-    (tmp_path / "list").write_text(text)
+def password_in(text: str | bytes, tmp_path: Path) -> str | None:
+    (tmp_path / "list").write_bytes(text if isinstance(text, bytes) else text.encode())
     (machine,) = read_machines_of_files([tmp_path / "list"], ImportNotes())
     assert machine.bmc is not None
     return machine.bmc.password.literal
@@ -103,3 +105,47 @@ def test_quoted_password_of_a_script_is_literal(word: str, password: str | None,
 )
 def test_password_in_a_section_loses_only_its_own_quotes(written: str, password: str, tmp_path: Path) -> None:
     assert password_in(f'[n1]\nbmc = "192.0.2.1"\nbmc_password = {written}\nrack = "r1"\n', tmp_path) == password
+
+
+LISTS_WITH_PASSWORD = {
+    "CSV": lambda word: 'name,bmc,user,password\nn1,192.0.2.1,ops,"{}"\n'.format(word.replace('"', '""')),
+    "one cell": lambda word: 'name,bmc,BMC login\nn1,192.0.2.1,"ops / {}"\n'.format(word.replace('"', '""')),
+    "Excel": lambda word: xlsx(f"name | bmc | user | password\nn1 | 192.0.2.1 | ops | {word}"),
+    "LibreOffice": lambda word: ods(
+        ods_row("name", "bmc", "password"),
+        ods_row(
+            "n1", "192.0.2.1", "<table-cell><p>{}</p></table-cell>".format(escape(word).replace("   ", ' <s c="2"/>'))
+        ),
+    ),
+    "JSON": lambda word: json.dumps([{"name": "n1", "bmc": "192.0.2.1", "bmc_password": word}]),
+    "TOML": lambda word: f'[n1]\nbmc = "192.0.2.1"\nbmc_password = {json.dumps(word, ensure_ascii=False)}\n',
+    "Terraform": lambda word: f'resource "x" "n1" {{\nbmc = "192.0.2.1"\nbmc_password = {json.dumps(word)}\n}}\n',
+    "xCAT": lambda word: '#node,bmc,password,disable\n"n1","192.0.2.1","{}",\n'.format(word.replace('"', '""')),
+    "Nagios": lambda word: "define host {{\nhost_name n1\n_BMC 192.0.2.1\n_BMC_PASSWORD {}\n}}\n".format(
+        word.replace(";", "\\;")
+    ),
+    "conserver": lambda word: 'console n1 {{ type ipmi; host 192.0.2.1; password "{}"; }}\n'.format(
+        word.replace('"', '\\"')
+    ),
+}
+
+
+@pytest.mark.parametrize("form", LISTS_WITH_PASSWORD)
+def test_password_arrives_byte_for_byte(form: str, tmp_path: Path) -> None:
+    for word in ("'quoted99", "three   blanks", "a<br>b\xa0c", 'a"b\\c', "a};#{b", "007123x"):
+        assert password_in(LISTS_WITH_PASSWORD[form](word), tmp_path) == word
+
+
+@pytest.mark.parametrize(
+    ("text", "password"),
+    [
+        ('name,bmc,password\nn1,192.0.2.1,="007123"\n', "007123"),
+        ("name ; bmc       ; password ; rack\nn1   ; 192.0.2.1 ; Fig      ; r1\n", "Fig"),
+        ('name ; bmc       ; password\nn1   ; 192.0.2.1 ; "Fig "\n', "Fig "),
+        ("name,bmc,password\nn1,192.0.2.1,Fig \n", "Fig "),
+        ("| name | bmc | password |\n|---|---|---|\n| n1 | 192.0.2.1 |  Fig   |\n", "Fig"),
+        ("<table><tr><td>name<td>bmc<td>password<tr><td>n1<td>192.0.2.1<td>\n a\n  b&nbsp; c </table>", "a b  c"),
+    ],
+)
+def test_padding_and_marks_of_a_table_are_no_part_of_a_password(text: str, password: str, tmp_path: Path) -> None:
+    assert password_in(text, tmp_path) == password
