@@ -18,7 +18,7 @@ from plasmatui.importing.documents import (
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine, UnreadableListError
 from plasmatui.importing.nics import ListedNic, with_nics
-from plasmatui.importing.tables.text_tables import read_table
+from plasmatui.importing.tables.text_tables import SheetRow, read_table
 from plasmatui.importing.title_words import NON_MACHINE_KIND_RE, concepts_in, normalise_text, why_disabled
 
 _DEVICE_TITLES: Final = ("device", "parent")
@@ -40,14 +40,15 @@ def _without_disabled_addresses(nic: ListedNic, enabled: str, place: str, notes:
     return replace(nic, ip="")
 
 
+def _filled_rows(source: SourceFile) -> list[SheetRow]:
+    sheet = read_table(source)
+    return [row for row in sheet.rows if not row.is_blank] if sheet else []
+
+
 def _interface_columns(source: SourceFile) -> dict[str, int]:
     """Return columns by title for a table of interfaces, or {} for any other table."""
-    sheet = read_table(source)
-    titles = (
-        {normalise_text(title): index for index, title in enumerate(sheet.rows[0].cells)}
-        if sheet and sheet.rows
-        else {}
-    )
+    rows = _filled_rows(source)
+    titles = {normalise_text(title): index for index, title in enumerate(rows[0].cells)} if rows else {}
     own = any(title in titles for title in _DEVICE_TITLES) and "name" in titles
     return (
         titles if own and any(title in titles for title in (*_MANAGEMENT_ONLY_TITLES, *_MAC_TITLES, "enabled")) else {}
@@ -64,9 +65,8 @@ def is_interface_table(source: SourceFile) -> bool:
 
 def read_interface_table(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMachine]:
     """Read the devices' data from their interfaces."""
-    titles, sheet = _interface_columns(source), read_table(source)
-    assert sheet is not None
-    for row in sheet.rows[1:]:
+    titles = _interface_columns(source)
+    for row in _filled_rows(source)[1:]:
 
         def cell(*names: str, cells: tuple[str, ...] = row.cells) -> str:
             columns = (titles[name] for name in names if name in titles)
