@@ -13,7 +13,7 @@ from typing import Final
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
-from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.utils import CryptographyDeprecationWarning
 
 from plasmatui.base.hostnames import canonical_host
@@ -67,11 +67,14 @@ class Certificate:
 
     def is_issued_by(self, other: Certificate) -> bool:
         """Whether another certificate is a CA and its key signed this one."""
+        return other.is_ca and self.is_signed_by(other)
+
+    def is_signed_by(self, other: Certificate) -> bool:
         try:
             self.parsed.verify_directly_issued_by(other.parsed)
         except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
             return False
-        return other.is_ca
+        return True
 
 
 @contextlib.contextmanager
@@ -133,6 +136,19 @@ def is_chain_trusted(chain: Sequence[Certificate], authorities: Sequence[Certifi
     return True
 
 
+def why_signature_does_not_count(chain: Sequence[Certificate], authorities: Sequence[Certificate]) -> str:
+    """Return why a chain is not trusted although its issuers may have signed it, or "" if no such reason is seen."""
+    for certificate in chain:
+        for issuer in (*authorities, *chain[1:]):
+            if not issuer.is_ca and certificate.is_signed_by(issuer):
+                return f"its issuer {issuer.subject} is not a CA (no basicConstraints CA:TRUE)"
+        with contextlib.suppress(UnsupportedAlgorithm):
+            digest = certificate.parsed.signature_hash_algorithm
+            if isinstance(digest, hashes.SHA1 | hashes.MD5) and certificate.subject != certificate.issuer:
+                return f"{certificate.subject} is signed with {digest.name.upper()}, which TLS no longer accepts"
+    return ""
+
+
 def key_matches(certificate: Certificate, key: bytes) -> bool | None:
     """Whether a private key (PEM) belongs to the certificate; None if it is encrypted or cannot be read."""
     try:
@@ -192,7 +208,12 @@ def _alternative_names(parsed: x509.Certificate) -> tuple[str, ...]:
 
 
 def _is_ca(parsed: x509.Certificate) -> bool:
-    """Whether a certificate is a CA. Without the extension it is not (RFC 5280, section 4.2.1.9)."""
+    """Whether a certificate is a CA. Without the extension it is not (RFC 5280, section 4.2.1.9).
+
+    Version 1 has no extensions. OpenSSL takes such a certificate for a CA if it is its own issuer.
+    """
+    if parsed.version is x509.Version.v1:
+        return parsed.subject == parsed.issuer
     try:
         return bool(parsed.extensions.get_extension_for_class(x509.BasicConstraints).value.ca)
     except x509.ExtensionNotFound:

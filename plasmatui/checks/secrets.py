@@ -8,7 +8,14 @@ import stat
 import time
 from pathlib import Path
 
-from plasmatui.certs.read import CertificateError, is_chain_trusted, key_matches, missing_names, read_certificates
+from plasmatui.certs.read import (
+    CertificateError,
+    is_chain_trusted,
+    key_matches,
+    missing_names,
+    read_certificates,
+    why_signature_does_not_count,
+)
 from plasmatui.checks.certificates import check_validity_period
 from plasmatui.checks.context import CheckContext
 from plasmatui.checks.result import FAILED, OK, WARNING, SiteCheckResult, combine_results, skipped
@@ -122,7 +129,8 @@ def _check_node_certificates(directory: Path, node: str, inventory: Inventory) -
             )
         return SiteCheckResult(FAILED, f"{key.name} is not the key of {path.name}", fix)
     if not is_chain_trusted(chain, authorities):
-        return SiteCheckResult(FAILED, f"ca-cert.pem did not sign {path.name}", fix)
+        why = why_signature_does_not_count(chain, authorities)
+        return SiteCheckResult(FAILED, f"{path.name}: {why}" if why else f"ca-cert.pem did not sign {path.name}", fix)
     trusted = Path(inventory.ca) if inventory.ca else None
     if trusted is not None and trusted.is_file():
         try:

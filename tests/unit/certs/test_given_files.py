@@ -6,6 +6,7 @@ import datetime
 import errno
 import shutil
 import ssl
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock
@@ -195,6 +196,41 @@ def test_a_chain_is_followed_and_its_order_checked(inventory: Inventory, secrets
     assert "did not sign" in checked(inventory, secrets).reason
     circle = parse_pem(chain[1]) * 2
     assert not is_chain_trusted(circle, parse_pem(chain[0]))
+
+
+@pytest.mark.needs("openssl")
+@pytest.mark.parametrize(
+    ("extensions", "digest", "why"),
+    [
+        ("", "sha256", ""),
+        ("basicConstraints=CA:true", "sha256", ""),
+        ("subjectKeyIdentifier=hash", "sha256", "node01-cert.pem: its issuer lab is not a CA"),
+        ("basicConstraints=CA:false", "sha256", "node01-cert.pem: its issuer lab is not a CA"),
+        ("basicConstraints=CA:true", "sha1", "node01-cert.pem: node01 is signed with SHA1"),
+    ],
+    ids=["version 1", "version 3", "no constraints", "leaf", "SHA-1"],
+)
+def test_a_ca_counts_where_openssl_accepts_it(
+    inventory: Inventory, secrets: Path, extensions: str, digest: str, why: str
+) -> None:
+    def openssl(words: str) -> subprocess.CompletedProcess[bytes]:
+        return subprocess.run(["openssl", *words.split()], cwd=secrets / "node01", capture_output=True)
+
+    (secrets / "node01/ca.ext").write_text(extensions)
+    (secrets / "node01/node.ext").write_text("subjectAltName=DNS:node01.example.com")
+    request = "req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    openssl(f"{request} -keyout ca.key -subj /CN=lab -out ca.csr")
+    openssl("x509 -req -in ca.csr -signkey ca.key -days 400 -out ca-cert.pem" + " -extfile ca.ext" * bool(extensions))
+    if not extensions and read_certificates(secrets / "node01/ca-cert.pem")[0].parsed.version is x509.Version.v3:
+        pytest.skip("OpenSSL 3.2 writes no certificates of version 1")
+    openssl(f"{request} -keyout node01-key.pem -subj /CN=node01 -out node.csr")
+    signing = f"-CA ca-cert.pem -CAkey ca.key -set_serial 5 -days 365 -{digest} -extfile node.ext"
+    assert not openssl(f"x509 -req -in node.csr {signing} -out node01-cert.pem").returncode
+
+    result = checked(replace(inventory, ca=""), secrets)
+
+    assert (result.state, result.reason[: len(why)]) == (FAILED if why else OK, why)
+    assert bool(openssl("verify -auth_level 2 -CAfile ca-cert.pem node01-cert.pem").returncode) == bool(why)
 
 
 # --- the CA ----------------------------------------------------------------------------------------------------------
