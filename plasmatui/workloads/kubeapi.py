@@ -10,6 +10,8 @@ from typing import Literal
 
 import msgspec
 
+from plasmatui.text import clean_line
+
 CORDON_ANNOTATION = "plasmatui/cordoned-by"
 """Annotation of a node that we cordoned."""
 
@@ -24,6 +26,7 @@ class KubernetesCondition(_ApiObject, frozen=True):
     type: str
     status: str
     reason: str = ""
+    message: str = ""
 
 
 class OwnerReference(_ApiObject, frozen=True):
@@ -35,6 +38,7 @@ class Metadata(_ApiObject, frozen=True):
     name: str
     namespace: str = ""
     uid: str = ""
+    generation: int = 0
     labels: dict[str, str] = {}
     owner_references: tuple[OwnerReference, ...] = ()
     deletion_timestamp: str | None = None
@@ -185,6 +189,8 @@ class BudgetStatus(_ApiObject, frozen=True):
     disruptions_allowed: int
     current_healthy: int
     desired_healthy: int
+    observed_generation: int = 0
+    conditions: tuple[KubernetesCondition, ...] = ()
 
 
 class PodDisruptionBudget(_ApiObject, frozen=True):
@@ -217,9 +223,15 @@ class PodDisruptionBudget(_ApiObject, frozen=True):
         return pod.is_healthy or not (spare or self.spec.unhealthy_pod_eviction_policy == "AlwaysAllow")
 
     def __str__(self) -> str:
-        about, status = self.metadata, self.status
-        counts = f"{status.current_healthy} healthy, {status.desired_healthy} needed"
-        return f"budget {about.namespace}/{about.name} ({counts})"
+        return f"budget {self.metadata.namespace}/{self.metadata.name} ({self._describe_counts()})"
+
+    def _describe_counts(self) -> str:
+        status = self.status
+        if failure := next((each for each in status.conditions if each.reason == "SyncFailed"), None):
+            return f"Kubernetes cannot compute it: {clean_line(failure.message, 160)}"
+        if status.observed_generation < self.metadata.generation:
+            return "not computed yet"
+        return f"{status.current_healthy} healthy, {status.desired_healthy} needed"
 
 
 class ObjectName(_ApiObject, frozen=True):

@@ -295,3 +295,26 @@ async def test_a_snapshot_reads_each_thing_once_and_ends_with_its_block(answers,
     kubernetes(answers)
 
     assert (await later)["n1"].count == 0
+
+
+SYNC_FAILED = {"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": "jobs have no scale"}
+
+
+@pytest.mark.parametrize(
+    ("status", "text"),
+    [
+        ({"conditions": [SYNC_FAILED]}, "Kubernetes cannot compute it: jobs have no scale"),
+        ({}, "not computed yet"),
+        (
+            {"observedGeneration": 1, "conditions": [SYNC_FAILED | {"reason": "InsufficientPods"}]},
+            "2 healthy, 2 needed",
+        ),
+    ],
+)
+async def test_a_budget_without_counts_says_why(answers, workloads_of, status, text):
+    blocking = budget({})
+    blocking["metadata"]["generation"] = 1
+    blocking["status"] |= status
+    kubernetes(answers, pods=[pod("n1")], budgets=[blocking])
+    (cluster,) = workloads_of("kubernetes").clusters()
+    assert f"is blocked by its budget a/b ({text})" in (await cluster.read_facts())["n1"].work[0]
