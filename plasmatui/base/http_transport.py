@@ -16,14 +16,42 @@ from typing import Any, Final
 import httpx
 
 from plasmatui.base.shared_tasks import await_without_cancelling
+from plasmatui.base.tls import tls_error_in, why_client_is_refused
 
 TraceHook = Callable[[str, Mapping[str, Any]], Awaitable[None]]
 """httpcore's `trace` extension: it is awaited with the name and the details of each step of a request."""
 
 _CONNECTED_EVENTS: Final = ("connection.connect_tcp.complete", "connection.connect_unix_socket.complete")
 
+REFUSAL_TIMEOUT: Final = 1.0
+"""Seconds for a handshake and the alert that may follow it."""
+
 _STATUSES_WITHOUT_BODY: Final = (204, 304)
 """OpenBMC sends a body with these anyway (`preparePayload` of bmcweb). It would be read as the next answer."""
+
+
+async def raise_if_client_is_refused(
+    context: ssl.SSLContext, address: str, port: int, server_name: str, tunnel_socket: str | None
+) -> None:
+    """Raise `httpx.ConnectError` if the server refuses our client certificate. No request is sent.
+
+    Call this when a new connection has ended without an answer. In TLS 1.3, a request is sent before the refusal can
+    arrive. The server's kernel answers it with a reset, which usually hides the alert.
+    """
+    try:
+        async with asyncio.timeout(REFUSAL_TIMEOUT):
+            if tunnel_socket:
+                opening = asyncio.open_unix_connection(tunnel_socket, ssl=context, server_hostname=server_name)
+            else:
+                opening = asyncio.open_connection(address, port, ssl=context, server_hostname=server_name)
+            reader, writer = await opening
+            try:
+                await reader.read(1)
+            finally:
+                writer.transport.abort()
+    except OSError as error:
+        if refusal := why_client_is_refused(error):
+            raise httpx.ConnectError(refusal) from error
 
 
 class ReusingTransport(httpx.AsyncBaseTransport):
@@ -48,6 +76,8 @@ class ReusingTransport(httpx.AsyncBaseTransport):
         self._make_pool: Callable[[], httpx.AsyncHTTPTransport] = lambda: httpx.AsyncHTTPTransport(
             verify=verify, trust_env=False, limits=limits, uds=tunnel_socket, socket_options=socket_options
         )
+        self._verify = verify
+        self._tunnel_socket = tunnel_socket
         self._keep_alive_seconds = keep_alive_seconds
         self._slots = asyncio.Semaphore(max_connections)
         self._connections: list[_Connection] = []
@@ -59,8 +89,10 @@ class ReusingTransport(httpx.AsyncBaseTransport):
         connection = self._take_connection(request.url)
         try:
             response = await await_without_cancelling(self._start_sending(connection, request))
-        except BaseException:
+        except BaseException as error:
             await self._release(connection, is_reusable=False)
+            if isinstance(error, httpx.ReadError | httpx.RemoteProtocolError) and not connection.has_answered:
+                await self._raise_hidden_refusal(request, error)
             raise
 
         async def on_close(is_complete: bool) -> None:
@@ -77,6 +109,12 @@ class ReusingTransport(httpx.AsyncBaseTransport):
         for task in self._send_tasks:
             task.cancel()
         await asyncio.gather(*self._send_tasks, return_exceptions=True)
+
+    async def _raise_hidden_refusal(self, request: httpx.Request, error: httpx.TransportError) -> None:
+        url = request.url
+        if url.scheme == "https" and isinstance(self._verify, ssl.SSLContext) and tls_error_in(error) is None:
+            name = request.extensions.get("sni_hostname", url.host)
+            await raise_if_client_is_refused(self._verify, url.host, url.port or 443, name, self._tunnel_socket)
 
     def _start_sending(self, connection: _Connection, request: httpx.Request) -> asyncio.Task[httpx.Response]:
         """Send in a task that is not cancelled, but fails when its connection is closed.
@@ -134,6 +172,7 @@ class _Connection:
     def __init__(self, origin: tuple[str, bytes], pool: httpx.AsyncHTTPTransport) -> None:
         self.origin = origin
         self.is_idle = False
+        self.has_answered = False  # over its present socket
         self.last_used_at = 0.0
         self._pool = pool
         self._socket_stream: Any = None
@@ -145,7 +184,7 @@ class _Connection:
 
         async def on_event(name: str, details: Mapping[str, Any]) -> None:
             if name in _CONNECTED_EVENTS:
-                self._socket_stream = details["return_value"]
+                self._socket_stream, self.has_answered = details["return_value"], False
             if self._is_closed:
                 await self.close()
                 raise httpx.CloseError("the request was cancelled")
@@ -154,9 +193,11 @@ class _Connection:
 
         request.extensions = {**extensions, "trace": on_event}
         try:
-            return await self._pool.handle_async_request(request)
+            response = await self._pool.handle_async_request(request)
         finally:
             request.extensions = extensions
+        self.has_answered = True
+        return response
 
     async def close(self) -> None:
         """Close the socket itself, since the pool does not know it before the end of the TLS handshake."""

@@ -27,6 +27,19 @@ REASON_BY_VERIFY_CODE: Final = {
 }
 """Messages for untrusted certificates, by the code of an `ssl.SSLCertVerificationError`."""
 
+_REFUSAL_BY_ALERT: Final = {
+    "CERTIFICATE_REQUIRED": "it requires a client certificate",
+    "BAD_CERTIFICATE": "it refuses the client certificate, or got none",
+    "CERTIFICATE_EXPIRED": "it refuses the client certificate as expired",
+    "CERTIFICATE_REVOKED": "it refuses the client certificate as revoked",
+    "CERTIFICATE_UNKNOWN": "it refuses the client certificate",
+    "UNSUPPORTED_CERTIFICATE": "it refuses this kind of client certificate",
+    "UNKNOWN_CA": "it does not trust the CA of the client certificate",
+    "DECRYPT_ERROR": "it cannot verify the signature of the client certificate",
+}
+"""The alerts of RFC 8446, section 6.2, with which a server refuses a client. Go before 1.21 has only BAD_CERTIFICATE,
+even for a missing one."""
+
 _FINGERPRINT_RE: Final = re.compile(r"sha256:([0-9a-f]{64})")
 
 
@@ -106,6 +119,23 @@ def pinned_context(pin: str) -> ssl.SSLContext:
 def is_pinned_fingerprint(verify: bool | str) -> bool:
     """Whether a value of `verify_tls` is a fingerprint rather than a CA file."""
     return isinstance(verify, str) and verify.lower().startswith("sha256:")
+
+
+def tls_error_in(error: BaseException) -> ssl.SSLError | None:
+    """Return the failure of TLS that has caused `error`, if any. A connection that was merely closed is none."""
+    harmless = ssl.SSLWantReadError | ssl.SSLWantWriteError | ssl.SSLEOFError | ssl.SSLZeroReturnError
+    causes = (each for each in exception_chain(error) if isinstance(each, ssl.SSLError))
+    return next((each for each in causes if not isinstance(each, harmless)), None)
+
+
+def why_client_is_refused(error: BaseException) -> str:
+    """If `error` means that a server has refused our client certificate or its absence, return why. Else return "".
+
+    In TLS 1.3 the client ends its handshake first, so this error arrives in place of the first answer. The server has
+    read no request.
+    """
+    reason = getattr(tls_error_in(error), "reason", None) or ""
+    return _REFUSAL_BY_ALERT.get(reason.partition("_ALERT_")[2], "")
 
 
 def exception_chain(error: BaseException | None) -> list[BaseException]:

@@ -10,7 +10,14 @@ from typing import Final, TypeVar
 
 import httpx
 
-from plasmatui.base.tls import REASON_BY_VERIFY_CODE, X509_CERTIFICATE_EXPIRED, FingerprintError, exception_chain
+from plasmatui.base.tls import (
+    REASON_BY_VERIFY_CODE,
+    X509_CERTIFICATE_EXPIRED,
+    FingerprintError,
+    exception_chain,
+    tls_error_in,
+    why_client_is_refused,
+)
 from plasmatui.text import clean_line
 
 T = TypeVar("T")
@@ -81,21 +88,13 @@ def explain_network_error(
         host_name: the requested host name. is_mutating: not a GET. status_hint: where to look for it; see
             `Service.hint`.
     """
-    for cause in exception_chain(error):
-        if isinstance(cause, ssl.SSLCertVerificationError | FingerprintError):
-            return _explain_certificate_error(cause, node, service, host_name)
-        if isinstance(cause, ssl.SSLError) and isinstance(error, httpx.ConnectError):
-            reason = clean_line(cause.reason or cause.strerror or "handshake ended", 80)
-            return ServiceError(
-                SERVICE_NOT_RESPONDING, node, service, f"TLS fails at port {port}: {reason}",
-                f"Check that the service speaks HTTPS at port {port}. The port is set under `services` in the "
-"inventory.",
-            )  # fmt: skip
+    uncertain = is_mutating and not isinstance(error, _ERRORS_BEFORE_SENDING)
+    if (tls_error := tls_error_in(error)) is not None:
+        return _explain_tls_error(tls_error, node, service, host_name, port, may_have_taken_effect=uncertain)
     remedy = f"Look at {status_hint} on {node}, at its firewall and at `services.{service}` in the inventory."
     if isinstance(error, httpx.ConnectTimeout | httpx.PoolTimeout):
         cause_text = f"no connection to port {port} in time"
         return ServiceError(SERVICE_NOT_RESPONDING, node, service, cause_text, remedy, is_unreachable=True)
-    uncertain = is_mutating and not isinstance(error, _ERRORS_BEFORE_SENDING)
     if isinstance(error, httpx.ConnectError | UnicodeError | httpx.InvalidURL):
         message = f"no connection to port {port}: {_os_error_text(error)}"
     elif isinstance(error, httpx.TimeoutException | TimeoutError):
@@ -134,6 +133,25 @@ def split_results(
     return answers, {node: error.cause for node, error in errors.items()}, down
 
 
+def _explain_tls_error(
+    error: ssl.SSLError, node: str, service: str, host_name: str, port: int, *, may_have_taken_effect: bool
+) -> ServiceError:
+    if isinstance(error, ssl.SSLCertVerificationError | FingerprintError):
+        return _explain_certificate_error(error, node, service, host_name)
+    keys = f"`certificate` and `key` of `services.{service}` in the inventory"
+    if refusal := why_client_is_refused(error):
+        remedy = f"Set {keys} to a valid client certificate from a CA that {service} trusts."
+        return ServiceError(CERTIFICATE_UNTRUSTED, node, service, refusal, remedy)
+    reason = clean_line(error.reason or error.strerror or "handshake ended", 80)
+    remedy = f"Check that the service speaks HTTPS at port {port}. The port is set under `services` in the inventory."
+    if reason.endswith("HANDSHAKE_FAILURE"):  # OpenSSL's alert for a missing certificate, before TLS 1.3
+        remedy = f"It may require a client certificate: set {keys}. Otherwise check its TLS versions and ciphers."
+    cause = f"TLS fails at port {port}: {reason}"
+    return ServiceError(
+        SERVICE_NOT_RESPONDING, node, service, cause, remedy, may_have_taken_effect=may_have_taken_effect
+    )
+
+
 def _explain_certificate_error(error: ssl.SSLError, node: str, service: str, host_name: str) -> ServiceError:
     """Return why a certificate is not trusted: expired, wrong CA, or another name."""
     if isinstance(error, FingerprintError):
@@ -167,6 +185,8 @@ def _os_error_text(error: BaseException) -> str:
     That is "Connection refused" instead of "All connection attempts failed".
     """
     for cause in reversed(exception_chain(error)):
+        if isinstance(cause, ssl.SSLError):  # its errno is OpenSSL's
+            return "it closed the connection during the TLS handshake"
         if isinstance(cause, OSError) and cause.errno and cause.errno > 0:
             return os.strerror(cause.errno)
         if isinstance(cause, socket.gaierror):

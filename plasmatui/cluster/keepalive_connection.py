@@ -17,6 +17,8 @@ from typing import Final, cast
 
 import httpx
 
+from plasmatui.base.http_transport import raise_if_client_is_refused
+from plasmatui.base.tls import tls_error_in
 from plasmatui.cluster import certificate
 from plasmatui.cluster.connect_limiter import ConnectLimiter
 
@@ -87,24 +89,17 @@ class KeepAliveConnection:
         stream = self._stream
         self._stream = None  # only one that was read to its end is used again
         is_reused = stream is not None and not stream.is_closed and port == self.port
-        if not is_reused:
-            if stream is not None:
-                stream.close()
-            stream = await self._connect(port)
-        assert stream is not None
+        data = b""
         try:
-            try:
-                stream.write(request_bytes)
-                data = await stream.read()
-            except OSError as error:
-                if not is_reused:
-                    raise httpx.ReadError(str(error)) from error
-                data = b""
-            if not data and is_reused:  # the service had closed the connection
-                stream.close()
-                stream = await self._connect(port)
-                stream.write(request_bytes)
-                data = await stream.read()
+            if stream is not None and is_reused:
+                with contextlib.suppress(OSError):
+                    stream.write(request_bytes)
+                    data = await stream.read()
+            if stream is None or not data:  # the service may have closed the connection meanwhile
+                if stream is not None:
+                    stream.close()
+                stream, is_reused = await self._connect(port), False
+                data = await self._send_first_request(stream, request_bytes)
             reply, stays_open = await self._read_reply(stream, data, max_body_bytes)
             if reply is None:
                 self._requests_left_to_httpx |= {(port, path)}
@@ -123,6 +118,20 @@ class KeepAliveConnection:
         if self._stream is not None:
             self._stream.close()
             self._stream = None
+
+    async def _send_first_request(self, stream: _TlsStream, request_bytes: bytes) -> bytes:
+        """Send a request over a new connection, and return the beginning of its answer."""
+        try:
+            stream.write(request_bytes)
+            if data := await stream.read():
+                return data
+            raise ConnectionResetError("it disconnected")
+        except OSError as error:
+            if self._tls_context is not None and tls_error_in(error) is None:
+                await raise_if_client_is_refused(
+                    self._tls_context, self._address, self.port, self._host_name, self._tunnel_socket
+                )
+            raise
 
     async def _read_reply(self, stream: _TlsStream, data: bytes, max_body_bytes: int) -> tuple[HttpReply | None, bool]:
         """Return the answer that begins with `data`, and whether the connection stays open."""
@@ -222,6 +231,8 @@ class _TlsStream(asyncio.Protocol):
 
     def write(self, data: bytes) -> None:
         assert self._transport is not None
+        if self._error is not None:
+            raise self._error
         if self.tls_object is None:
             self._transport.write(data)
         else:

@@ -15,8 +15,9 @@ from typing import Final
 
 from plasmatui.cluster.clients import ClusterClients, ServiceResponse, error_for_response
 from plasmatui.cluster.errors import ServiceError
-from plasmatui.cluster.etcd.client import EtcdError, EtcdJson
+from plasmatui.cluster.etcd.client import EtcdJson
 from plasmatui.cluster.etcd.encoding import encode_for_etcd
+from plasmatui.cluster.etcd.errors import EtcdError
 from plasmatui.cluster.etcd.group import to_service_error
 from plasmatui.cluster.members import read_raft_group
 from plasmatui.cluster.raft import RaftGroup

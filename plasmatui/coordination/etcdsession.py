@@ -14,8 +14,9 @@ from typing import Any, Final, Generic, TypeVar
 import msgspec
 
 from plasmatui.base.tls import verifying_context
-from plasmatui.cluster.etcd.client import EtcdClient, EtcdError
+from plasmatui.cluster.etcd.client import EtcdClient
 from plasmatui.cluster.etcd.encoding import decode_from_etcd, encode_for_etcd, prefix_range
+from plasmatui.cluster.etcd.errors import EtcdError
 from plasmatui.coordination.coordinator import CoordinationError, ReservationHolder
 from plasmatui.coordination.facts import EtcdFactSharing, FactListener
 from plasmatui.inventory.inventory import SharedStore

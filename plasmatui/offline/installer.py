@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import ssl
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path, PurePath
 from typing import Final
@@ -15,6 +16,7 @@ import msgspec
 import socksio
 
 from plasmatui import units
+from plasmatui.base.tls import REASON_BY_VERIFY_CODE, tls_error_in
 from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.offline.proxy_transport import ProxyTransport
 from plasmatui.pxe.images.boot_files import CHUNK_BYTES, INITRD_ERROR_BYTES, ImageError, read_initrd
@@ -37,6 +39,10 @@ DownloadProgressCallback = Callable[[str, int, int], None]
 
 class InstallerFetchError(Exception):
     """The installer cannot be fetched. The message names the file and the reason."""
+
+    def __init__(self, message: str, remedy: str = "try again") -> None:
+        super().__init__(message)
+        self.remedy = remedy
 
 
 def fetch_installer(
@@ -106,6 +112,10 @@ def _read_chunks(source: str, name: str, max_bytes: int, on_progress: DownloadPr
     except (httpx.ProxyError, socksio.SOCKSError) as error:
         raise InstallerFetchError(f"{where}: the proxy does not pass the request on: {error}") from None
     except httpx.ConnectError as error:
+        if isinstance(refusal := tls_error_in(error), ssl.SSLCertVerificationError):
+            reason = REASON_BY_VERIFY_CODE.get(refusal.verify_code, refusal.verify_message)
+            remedy = "if its CA is yours, add that to this host's CAs, or set SSL_CERT_FILE"
+            raise InstallerFetchError(f"{where}: its certificate is not trusted: {reason}", remedy) from None
         hint = "; check the proxy that this shell names" if getproxies().keys() - {"no"} else ""
         raise InstallerFetchError(f"{where}: {error}{hint}") from None
     except (httpx.HTTPError, httpx.InvalidURL, ValueError) as error:

@@ -5,14 +5,19 @@ httpx takes each entry of `no_proxy` for a URL. So it ignores `10.0.0.0/8`, and 
 
 from __future__ import annotations
 
+import os
 from ipaddress import ip_address, ip_network
 from urllib.request import getproxies, proxy_bypass
 
 import httpx
 
+from plasmatui.base.tls import verifying_context
+
 
 class ProxyTransport(httpx.BaseTransport):
     """An httpx transport that uses the proxy from the environment, except for the hosts in `no_proxy`.
+
+    It trusts this host's CAs, where httpx would trust its own list.
 
     Raises ValueError or httpx.InvalidURL for a proxy that cannot be used, OSError for unreadable certificates.
     """
@@ -20,13 +25,15 @@ class ProxyTransport(httpx.BaseTransport):
     def __init__(self) -> None:
         settings = getproxies()
         self._no_proxy_entries = settings.get("no", "").replace(",", " ").split()
-        self._direct_transport = httpx.HTTPTransport()
+        # OpenSSL reads the variable too, but ignores a file that is missing.
+        trust = verifying_context(os.environ.get("SSL_CERT_FILE") or None)
+        self._direct_transport = httpx.HTTPTransport(verify=trust)
         self._proxy_by_scheme: dict[str, httpx.HTTPTransport] = {}
         for scheme in ("http", "https"):
             address = settings.get(scheme) or settings.get("all")
             if address and "*" not in self._no_proxy_entries:
                 url = address if "://" in address else f"http://{address}"
-                self._proxy_by_scheme[scheme] = httpx.HTTPTransport(proxy=url)
+                self._proxy_by_scheme[scheme] = httpx.HTTPTransport(verify=trust, proxy=url)
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         url = request.url

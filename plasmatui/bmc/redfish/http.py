@@ -26,7 +26,7 @@ from plasmatui.base import secret_masking
 from plasmatui.base.hostnames import is_same_host
 from plasmatui.base.http_transport import ReusingTransport
 from plasmatui.base.shared_tasks import finish_despite_cancel
-from plasmatui.base.tls import exception_chain
+from plasmatui.base.tls import exception_chain, why_client_is_refused
 from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError, PasswordChangeRequiredError
 from plasmatui.bmc.credentials import read_password
 from plasmatui.bmc.redfish import parse
@@ -480,6 +480,9 @@ class RedfishHttp:
 
         Convert it to `_ConnectionDroppedError` instead if the connection closed during the request.
         """
+        if refusal := why_client_is_refused(error):
+            advice = "plasmatui sends none to a BMC, so let the BMC accept a password, or use driver ipmi"
+            return BmcError("bmc-unreachable", f"{self.message_prefix}: {refusal}. {advice}")
         for cause in exception_chain(error):
             if reason := why_untrusted(cause):
                 return BmcError("certificate-untrusted", f"{self.message_prefix}: {reason}")
@@ -507,8 +510,10 @@ class RedfishHttp:
         if self._target.tls == "legacy" or self.scheme != "https" or not isinstance(error, httpx.ConnectError):
             return False
         failed = exception_chain(error)
-        return not any(map(why_untrusted, failed)) and any(
-            isinstance(cause, ssl.SSLError | ConnectionResetError) for cause in failed
+        return (
+            not why_client_is_refused(error)
+            and not any(map(why_untrusted, failed))
+            and any(isinstance(cause, ssl.SSLError | ConnectionResetError) for cause in failed)
         )
 
     def _dropped_connection_error(self, method: str, path: str) -> BmcError:

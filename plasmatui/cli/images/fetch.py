@@ -117,7 +117,7 @@ def _download_installer(source: str, arch: str, keys: Sequence[str], directory: 
         raise Failure(
             EXIT_FAILED,
             sanitise(f"the installer was not fetched: {error}"),
-            "try again. To use a mirror or a directory, run: plasmatui images fetch --from SOURCE",
+            f"{error.remedy}. To use a mirror or a directory, run: plasmatui images fetch --from SOURCE",
         ) from None
     finally:
         line.clear()

@@ -20,9 +20,10 @@ import httpx
 
 from plasmatui.base import sent_commands
 from plasmatui.base.http_transport import ReusingTransport
-from plasmatui.base.tls import exception_chain, verifying_context
+from plasmatui.base.tls import exception_chain, verifying_context, why_client_is_refused
 from plasmatui.cluster.certificate import peer_certificate_expiry as certificate_end
 from plasmatui.cluster.endpoint import ServiceEndpoint, ServiceRoute
+from plasmatui.cluster.etcd.errors import EtcdError, EtcdFailure
 from plasmatui.text import clean_line
 from plasmatui.trace import request_records
 
@@ -44,34 +45,6 @@ MAX_BODY_BYTES: Final = 16 * 1024 * 1024
 _READ_ONLY_PATHS: Final = frozenset(
     {"kv/range", "cluster/member/list", "maintenance/status", "lease/timetolive", "lease/leases", "auth/authenticate"}
 )
-
-_TRY_NEXT_MEMBER_STATUSES: Final = (0, 503, 504)
-"""HTTP statuses after which the next member is tried: no leader, no majority, or a learner."""
-
-_STALE_TOKEN_PHRASES: Final = ("invalid auth token", "revision of auth store is old", "user name is empty")
-"""Errors that a new login ends: the token has expired, or users or roles were changed since it was made."""
-
-
-class EtcdError(Exception):
-    """A request failed.
-
-    Attributes:
-        message: the error from etcd or the network, in one clean line.
-        endpoint: the last member that was tried.
-        http_status: HTTP status; 0 if no member answered.
-        may_have_taken_effect: a change may have been made anyway, or may still be made.
-        is_login_failure: a member was reached, but the login there failed.
-    """
-
-    def __init__(
-        self, message: str, endpoint: str = "", http_status: int = 0, *, may_have_taken_effect: bool = False
-    ) -> None:
-        self.message = clean_line(message)
-        self.endpoint = endpoint
-        self.http_status = http_status
-        self.may_have_taken_effect = may_have_taken_effect
-        self.is_login_failure = False
-        super().__init__(f"{endpoint}: {self.message}" if endpoint else self.message)
 
 
 class EtcdClient:
@@ -161,7 +134,7 @@ class EtcdClient:
             except EtcdError as error:
                 last_error = error
                 error.may_have_taken_effect = error.may_have_taken_effect and mutates
-                if error.http_status not in _TRY_NEXT_MEMBER_STATUSES:
+                if not error.may_work_elsewhere:
                     raise
                 if member_url in self.endpoints:
                     self.endpoints.remove(member_url)
@@ -235,8 +208,7 @@ class EtcdClient:
             except EtcdError as error:
                 # A simple token holds an index of the log. An etcd that was restored waits for that index for ever.
                 self._is_token_suspect |= error.may_have_taken_effect
-                stale = error.http_status == 401 or any(text in error.message for text in _STALE_TOKEN_PHRASES)
-                if force_login or not (stale and self._credentials):
+                if force_login or error.kind is not EtcdFailure.STALE_TOKEN or not self._credentials:
                     raise
         raise AssertionError
 
@@ -263,7 +235,7 @@ class EtcdClient:
             try:
                 self._token, self._is_token_suspect = await self._log_in(member_url, self._credentials, timeout), False
             except EtcdError as error:
-                error.is_login_failure = error.may_have_taken_effect or error.http_status != 0
+                error.is_login_failure = error.may_have_taken_effect or error.kind is not EtcdFailure.NO_ANSWER
                 error.may_have_taken_effect = False  # the request itself was not sent
                 if force_login or not self._token or not error.is_login_failure:
                     raise
@@ -275,7 +247,7 @@ class EtcdClient:
         try:
             return str((await self._post(member_url, "auth/authenticate", body, timeout, {})).get("token", ""))
         except EtcdError as error:
-            if "not supported for learner" not in error.message:
+            if error.kind is not EtcdFailure.WRONG_MEMBER:
                 raise
             for other in [each for each in self.endpoints if each != member_url]:
                 with suppress(EtcdError):
@@ -325,7 +297,7 @@ class EtcdClient:
                 finally:
                     await answer.aclose()
         except (httpx.HTTPError, httpx.InvalidURL, TimeoutError, OSError) as error:
-            unsent = isinstance(error, httpx.ConnectError | httpx.ConnectTimeout)
+            unsent = isinstance(error, httpx.ConnectError | httpx.ConnectTimeout) or why_client_is_refused(error)
             raise EtcdError(
                 _describe_network_error(error, timeout_seconds), member_url, may_have_taken_effect=not unsent
             ) from error
@@ -392,7 +364,7 @@ class EtcdClient:
                 last_error = error
                 if has_begun and not must_complete:
                     return
-                if has_begun or error.http_status not in _TRY_NEXT_MEMBER_STATUSES:
+                if has_begun or not error.may_work_elsewhere:
                     raise
         raise last_error
 
@@ -421,7 +393,7 @@ def _parse_message(data: bytes, status: int, member_url: str) -> EtcdJson:
         message = str(error.get("message") or error.get("error") or f"HTTP {status}")
         # A failed stream has status 200; its message contains the HTTP status, or only the gRPC status.
         code = error.get("http_code") or (status if status != 200 else 503)
-        raise EtcdError(message, member_url, int(code), may_have_taken_effect=int(code) in _TRY_NEXT_MEMBER_STATUSES)
+        raise EtcdError(message, member_url, int(code))
     result = found.get("result", found)
     return result if isinstance(result, dict) else {}
 
@@ -435,11 +407,10 @@ def _is_certificate_name_mismatch(error: Exception) -> bool:
 
 
 def _describe_network_error(error: Exception, timeout: float | None) -> str:
+    if refusal := why_client_is_refused(error):
+        return refusal
     if isinstance(error, httpx.ConnectTimeout):
         return "no connection within a second"
     if isinstance(error, TimeoutError | httpx.TimeoutException):
         return f"no answer within {timeout:g} s" if timeout else "no answer"
     return str(error) or "it ended the connection without an answer"
-
-
-# --- the gateway's forms --------------------------------------------------------------------------------------

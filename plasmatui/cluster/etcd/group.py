@@ -13,8 +13,9 @@ import msgspec
 from plasmatui.base.hostnames import host_of_url
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import REQUEST_REJECTED, ServiceError, explain_network_error, split_results
-from plasmatui.cluster.etcd.client import EtcdClient, EtcdError, EtcdJson
+from plasmatui.cluster.etcd.client import EtcdClient, EtcdJson
 from plasmatui.cluster.etcd.encoding import encode_for_etcd
+from plasmatui.cluster.etcd.errors import EtcdError, EtcdFailure
 from plasmatui.cluster.raft import (
     STATUS_NEVER_STARTED,
     STATUS_NOT_IN_INVENTORY,
@@ -124,11 +125,7 @@ async def read_member_status(clients: ClusterClients, etcd: EtcdClient, node: st
         # In etcd 3.4, a learner refuses to list members.
         listed = {} if status.get("isLearner") else await etcd.call("cluster/member/list", endpoint=url)
     except EtcdError as error:
-        if (
-            error.is_login_failure
-            and error.http_status in (0, 503, 504)
-            and (why := await _read_unhealthy_reason(etcd, url))
-        ):
+        if error.is_login_failure and error.may_work_elsewhere and (why := await _read_unhealthy_reason(etcd, url)):
             text = f"its /health says: {why}. No details can be read, because a login needs a majority"
             raise ServiceError(REQUEST_REJECTED, node, service, text, is_down=True) from error
         raise to_service_error(clients, error, node, service) from error
@@ -207,7 +204,7 @@ async def _check_quorum_read(etcd: EtcdClient) -> str:
                 "kv/range", {"key": encode_for_etcd("plasmatui"), "keys_only": True}, timeout=QUORUM_READ_TIMEOUT / 2
             )
     except (EtcdError, TimeoutError) as error:
-        if isinstance(error, EtcdError) and error.http_status not in (0, 503, 504):
+        if isinstance(error, EtcdError) and not error.may_work_elsewhere:
             return ""  # no permission for this key: etcd reports that only after it has asked the majority
         why = error.message if isinstance(error, EtcdError) else f"no answer within {QUORUM_READ_TIMEOUT:g} s"
         return f"a quorum read fails: {why}"
@@ -330,9 +327,9 @@ def to_service_error(clients: ClusterClients, error: EtcdError, node: str, servi
             status_hint=known.hint("systemctl status"),
         )
     remedy = ""
-    if error.http_status in (400, 401, 403):
+    if error.kind in (EtcdFailure.DENIED, EtcdFailure.STALE_TOKEN):
         remedy = f"Check `username`, `password` and `certificate` of `services.{service}`; only root may list members."
-    elif error.http_status == 404 and "member" not in error.message:
+    elif error.kind is EtcdFailure.NO_GATEWAY:
         remedy = "Its JSON gateway may be off: `enable-grpc-gateway: true` in etcd's configuration file."
     return ServiceError(
         REQUEST_REJECTED,

@@ -7,7 +7,7 @@ import time
 from plasmatui import units
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import REQUEST_REJECTED, ServiceError
-from plasmatui.cluster.etcd.client import EtcdError
+from plasmatui.cluster.etcd.errors import EtcdError
 from plasmatui.cluster.etcd.group import TEXT_BY_ALARM, read_member_status, to_service_error
 from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.inventory.inventory import Service

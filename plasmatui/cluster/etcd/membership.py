@@ -9,7 +9,8 @@ from urllib.parse import urlsplit
 from plasmatui.base.hostnames import host_of_url, is_same_host
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import SERVICE_NOT_RESPONDING, ServiceError
-from plasmatui.cluster.etcd.client import EtcdError, EtcdJson
+from plasmatui.cluster.etcd.client import EtcdJson
+from plasmatui.cluster.etcd.errors import EtcdError, EtcdFailure
 from plasmatui.cluster.etcd.group import to_service_error
 from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
 from plasmatui.inventory.machines import SshEntry
@@ -21,14 +22,9 @@ async def remove_etcd_member(clients: ClusterClients, group: RaftGroup, member: 
     Raises:
         ServiceError: `uncertain` if it may have taken effect.
     """
-    try:
-        node, _ = await _send_membership_change(
-            clients, group, "cluster/member/remove", {"ID": member.api_id}, member.node
-        )
-    except ServiceError as error:
-        if error.http_status != 404:
-            raise
-        return error.node
+    node, _ = await _send_membership_change(
+        clients, group, "cluster/member/remove", {"ID": member.api_id}, member.node, done_if=EtcdFailure.NO_SUCH_MEMBER
+    )
     return node
 
 
@@ -108,11 +104,18 @@ def _is_peer_host_ssh_address(clients: ClusterClients, member: str, host: str) -
 
 
 async def _send_membership_change(
-    clients: ClusterClients, group: RaftGroup, path: str, body: EtcdJson, affected_node: str
+    clients: ClusterClients,
+    group: RaftGroup,
+    path: str,
+    body: EtcdJson,
+    affected_node: str,
+    *,
+    done_if: EtcdFailure | None = None,
 ) -> tuple[str, EtcdJson]:
     """Send a change to the leader, or else to another healthy member, but never to the member that it concerns.
 
-    During an election nothing is sent: etcd would not answer, but might still make the change later.
+    During an election nothing is sent: etcd would not answer, but might still make the change later. The error
+    `done_if` means that the change is not needed.
     """
     if not group.leader:
         raise ServiceError(SERVICE_NOT_RESPONDING, "the cluster", group.name, "no leader that a majority agrees on")
@@ -123,7 +126,9 @@ async def _send_membership_change(
         try:
             return member.node, await etcd.call(path, body, endpoint=clients.etcd_url(member.node, group.name))
         except EtcdError as error:
-            if error.may_have_taken_effect or error.http_status not in (0, 503):
+            if error.kind is done_if:
+                return member.node, {}
+            if error.may_have_taken_effect or not error.may_work_elsewhere:
                 raise to_service_error(clients, error, member.node, group.name) from error
             last_error = to_service_error(clients, error, member.node, group.name)
     if staying:

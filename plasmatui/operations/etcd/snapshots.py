@@ -101,7 +101,7 @@ async def stream_snapshot(work: NodeWork, service: Service) -> AsyncIterator[byt
     Raises:
         NodeFailedError: "backup-failed": the transfer broke off, or the checksum is wrong.
     """
-    from plasmatui.cluster.etcd.client import EtcdError
+    from plasmatui.cluster.etcd.errors import EtcdError
 
     clients = work.site.cluster()
     digest, last = hashlib.sha256(), b""

@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 
 from plasmatui.certs.server_certificate import fetch_server_certificate
-from plasmatui.cluster.etcd.client import EtcdClient, EtcdError
+from plasmatui.cluster.etcd.client import EtcdClient
 from plasmatui.cluster.etcd.encoding import decode_from_etcd, encode_for_etcd, prefix_range
+from plasmatui.cluster.etcd.errors import EtcdError
 from tests.support.etcd import EtcdServers, etcd_servers
 from tests.unit.cluster.stub import Issuer
 
@@ -165,9 +166,10 @@ async def test_a_member_shows_one_of_its_names_and_wants_a_certificate(issuer: I
                 await etcd.call("kv/put", put)
             assert not caught.value.may_have_taken_effect
         async with EtcdClient([url], tls=client_tls(str(issuer.file)), certificate_names={url: ("n1.lab",)}) as etcd:
-            with pytest.raises(EtcdError) as caught:
-                await etcd.call("kv/put", put)
-            assert caught.value.http_status == 0, "refused by TLS"
+            for _ in range(20):  # a reset hides the alert in about half of the attempts
+                with pytest.raises(EtcdError, match="client certificate") as caught:
+                    await etcd.call("kv/put", put)
+                assert not caught.value.may_have_taken_effect
     finally:
         server.close()
 

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cluster.clients import ClusterClients
-from plasmatui.cluster.etcd.client import EtcdClient, EtcdError
+from plasmatui.cluster.etcd.client import EtcdClient
 from plasmatui.cluster.etcd.encoding import encode_for_etcd
+from plasmatui.cluster.etcd.errors import EtcdError
 from plasmatui.cluster.etcd.group import EtcdMemberStatus, combine_statuses
 from plasmatui.cluster.health import ServiceHealthChecker
 from plasmatui.cluster.members import read_raft_group

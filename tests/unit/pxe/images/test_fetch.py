@@ -8,9 +8,11 @@ import contextlib
 import random
 import re
 import socket
+import ssl
 import subprocess
 import threading
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from functools import partial
+from http.server import BaseHTTPRequestHandler, HTTPServer, SimpleHTTPRequestHandler
 from pathlib import Path
 
 import httpx
@@ -35,6 +37,7 @@ from plasmatui.pxe.service.inventory_source import InventorySource
 from plasmatui.pxe.service.query import make_query
 from plasmatui.setup.missing_prerequisites import find_missing_prerequisites
 from tests.support.images import OTHER, TOPLEVEL, cpio, release, script, write_image, write_release
+from tests.unit.bmc.redfish.stub import make_certificate
 
 SCRIPT, KERNEL, INITRD = "netboot-x86_64-linux.ipxe", "bzImage-x86_64-linux", "initrd-x86_64-linux"
 MAC = "52:54:00:00:00:01"
@@ -313,6 +316,34 @@ def test_without_a_key_nothing_is_downloaded(site, capsys):
         path.unlink()
     assert site.fetch(site.root / "absent") == 2
     assert "nobody could log in" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("trusted_by", ["host", "SSL_CERT_FILE", "nobody"])
+def test_a_mirror_is_trusted_by_the_cas_of_this_host(site, tmp_path, monkeypatch, capsys, trusted_by):
+    certificate, files = make_certificate(tmp_path, "mirror"), tmp_path / "release"
+    write_release(files)
+    for name in ("SSL_CERT_FILE", "SSL_CERT_DIR"):
+        monkeypatch.delenv(name, raising=False)
+    if trusted_by == "host":
+        monkeypatch.setattr(
+            ssl.SSLContext, "load_default_certs", lambda own, _: own.load_verify_locations(certificate.cert)
+        )
+    elif trusted_by == "SSL_CERT_FILE":
+        monkeypatch.setenv("SSL_CERT_FILE", str(certificate.cert))
+    with HTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=files)) as mirror:
+        mirror.socket = certificate.context().wrap_socket(mirror.socket, server_side=True)
+        threading.Thread(target=mirror.serve_forever, args=(0.01,)).start()
+        try:
+            code = site.fetch(f"https://127.0.0.1:{mirror.server_port}")
+        finally:
+            mirror.shutdown()
+    errors = " ".join(capsys.readouterr().err.split())
+    is_refused = trusted_by == "nobody"
+    assert (bool(code), "not trusted: it is self-signed" in errors, "again" in errors) == (
+        is_refused,
+        is_refused,
+        False,
+    )
 
 
 def test_a_redirect_may_not_drop_tls(tmp_path, monkeypatch):
