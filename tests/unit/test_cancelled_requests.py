@@ -10,6 +10,7 @@ import contextlib
 import gc
 import os
 import socket
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -30,7 +31,7 @@ from tests.unit.bmc.conftest import LabRack
 from tests.unit.bmc.redfish import stub as redfish
 from tests.unit.cluster import stub as cluster
 from tests.unit.remote.opensshd import SSHD, OpenSshd
-from tests.unit.remote.rig import Rig
+from tests.unit.remote.rig import Rig, inventory
 
 first_or_later_request = pytest.mark.parametrize("is_connected", [False, True], ids=["first", "later"])
 
@@ -171,8 +172,8 @@ async def test_kubernetes(tmp_path, monkeypatch):
     path.write_text(
         "version: 1\ncluster: {name: lab}\nnodes: {n1: {profile: p}}\nprofiles: {p: {services: [kubernetes]}}"
     )
-    inventory = load(path)
-    workload = KubernetesWorkload(inventory, inventory.services["kubernetes"], None)
+    site = load(path)
+    workload = KubernetesWorkload(site, site.services["kubernetes"], None)
 
     @contextlib.asynccontextmanager
     async def scenario():
@@ -295,3 +296,19 @@ async def test_ssh_console(node):
         await require_no_connection_to(node.server.port)
 
     assert await cancel_at_every_moment(scenario, longest_stride=5) > 10
+
+
+@pytest.mark.needs(SSHD, "ssh")
+async def test_ssh_login_through_a_jump_host(node):
+    ssh = replace(node.ssh, jump=f"{node.ssh.user}@127.0.0.1:{node.server.port}")
+
+    @contextlib.asynccontextmanager
+    async def scenario():
+        hosts = node.made(inventory({"node01": node.entry}, ssh))
+        host = hosts.system("node01")
+        yield host.connection
+        assert (await host.run(["true"], timeout=30)).status == 0
+        await hosts.close()
+        await wait_until(lambda: not count_processes_with(f"[127.0.0.1]:{node.server.port}"), "ssh -W still runs")
+
+    assert await cancel_at_every_moment(scenario, longest_stride=12) > 10

@@ -158,7 +158,8 @@ class JournalSource(SupervisedSource):
         has_checked_access = False
         while True:
             try:
-                data = await asyncio.wait_for(stream.read(), _IDLE_CHECK_INTERVAL)
+                async with asyncio.timeout(_IDLE_CHECK_INTERVAL):
+                    data = await stream.read()
             except TimeoutError:
                 self._raise_if_access_denied(stream)
                 if not has_checked_access and not self.position.cursor:

@@ -297,9 +297,8 @@ class RemoteFileSource(SupervisedSource):
         try:
             while True:
                 try:
-                    data = await asyncio.wait_for(
-                        stream.read(), self._rotation_check_interval if follow else _COMMAND_TIMEOUT
-                    )
+                    async with asyncio.timeout(self._rotation_check_interval if follow else _COMMAND_TIMEOUT):
+                        data = await stream.read()
                 except TimeoutError:
                     data = None
                 if data == b"":

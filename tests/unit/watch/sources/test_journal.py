@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import json
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -11,6 +14,7 @@ from plasmatui.watch.sources.base import SourcePosition, SourceStatus, StartPoin
 from plasmatui.watch.sources.journal import JournalSource, field_bytes
 from plasmatui.watch.sources.process import LocalCommands
 from plasmatui.watch.sources.supervised import SourceBackoff
+from tests.support.cancelling import cancel_at_every_moment
 from tests.support.scripts import python_header
 from tests.unit.watch.sources.collector import Collector, until
 
@@ -164,3 +168,15 @@ async def test_a_missing_journalctl_is_named(tmp_path: Path, monkeypatch: pytest
 )
 def test_fields(value: object, expected: bytes) -> None:
     assert field_bytes(value) == expected
+
+
+async def test_cancel_that_meets_a_new_entry_is_not_lost() -> None:
+    """`asyncio.wait_for` of Python 3.11 would return the entry instead."""
+
+    @contextlib.asynccontextmanager
+    async def scenario():
+        chunks = iter([json.dumps(entry(0, "RRQ")).encode() + b"\n", b""])
+        stream = SimpleNamespace(read=lambda: asyncio.sleep(0, next(chunks)))
+        yield lambda: source(Collector())._read_stream(stream)
+
+    assert await cancel_at_every_moment(scenario) > 2
