@@ -1,8 +1,22 @@
 # Version and dependencies are read from pyproject.toml.
-{ lib, python3Packages, mtools, nixos-anywhere, openssh, xorriso }:
+{ lib, fetchPypi, python3Packages, mtools, nixos-anywhere, openssh, xorriso }:
 let
   inherit (lib.importTOML ../pyproject.toml) project;
   nameOf = requirement: lib.toLower (builtins.head (builtins.match "([A-Za-z0-9-]+).*" requirement));
+  # The import needs chardet 7.8, and nixpkgs may still have 5.
+  chardet = python3Packages.buildPythonPackage rec {
+    pname = "chardet";
+    version = "7.9.0";
+    format = "wheel";
+    src = fetchPypi {
+      inherit pname version format;
+      dist = "py3";
+      python = "py3";
+      hash = "sha256-Y8t2BUF1BNvjvZzzJCNPvkiLdDIDx8VsIQ12gKuAssU=";
+    };
+  };
+  libraries = python3Packages
+    // lib.optionalAttrs (lib.versionOlder python3Packages.chardet.version "7.8") { inherit chardet; };
 in
 # Earlier versions cannot turn off kitty's key protocol, with which a console does not recognise ctrl-e.
 assert !lib.versionOlder python3Packages.textual.version "8.2.7" || throw "plasmatui needs Textual 8.2.7 or newer";
@@ -15,7 +29,7 @@ python3Packages.buildPythonApplication {
 
   build-system = [ python3Packages.hatchling ];
   # Markers are ignored: nixpkgs sets a backport to null for a Python that does not need it.
-  dependencies = map (requirement: python3Packages.${nameOf requirement})
+  dependencies = map (requirement: libraries.${nameOf requirement})
     (project.dependencies ++ project.optional-dependencies.matchbox);
 
   # pyproject.toml holds these two to the tested versions, and nixpkgs has its own.

@@ -9,18 +9,20 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.textfile import encoding_of, open_bytes
+from plasmatui.base.textfile import open_bytes
 from plasmatui.importing.documents import DocumentValue, read_documents
 from plasmatui.importing.machine import UnreadableListError
 from plasmatui.importing.size_limits import check_size
-from plasmatui.importing.title_words import score_known_words
 
 MAX_FILE_BYTES: Final = 32 << 20
 """Most bytes of an unpacked file. The data that MAAS keeps for a machine takes 100 kB."""
 STDIN_PATH: Final = "-"
 
-_LEGACY_ENCODINGS: Final = ("cp1252", "cp932", "gb18030", "cp949", "big5", "cp1251", "cp1250", "cp850", "mac_roman")
-"""Encodings other than Unicode that office programs use, the most common first."""
+_UNICODE_ENCODINGS: Final = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be")
+_CODE_PAGES: Final = ("cp1252", "cp932", "gb18030", "cp949", "big5hkscs", "cp1251", "cp1250")
+"""Encodings other than Unicode that office programs use."""
+_ASCII_LINE_RE: Final = re.compile(rb"(?m)^[\x01-\x09\x0b-\x7f]*(?:\n|\Z)")
+"""Such lines would drown the few words that show the encoding. Each line of UTF-16 has a NUL."""
 
 
 @dataclass(frozen=True)
@@ -30,11 +32,13 @@ class SourceFile:
     Attributes:
         name: for messages.
         data: its bytes, unpacked. `text` is the decoded text, if it is a text file.
+        is_encoding_guessed: it is not Unicode, so characters outside ASCII may be wrong.
     """
 
     name: str
     data: bytes
     text: str = ""
+    is_encoding_guessed: bool = False
 
     @cached_property
     def documents(self) -> list[DocumentValue]:
@@ -77,30 +81,34 @@ def read_source(path: Path) -> SourceFile:
         return SourceFile(name, data)
     if data.startswith(b"$ANSIBLE_VAULT"):
         raise UnreadableListError(f"{name}: is encrypted, expected the output of: ansible-vault view {name}")
-    text = _decode_text(name, data)
+    text, encoding = _decode_text(name, data)
     check_size(name, text)
-    return SourceFile(name, data, text)
+    return SourceFile(name, data, text, is_encoding_guessed=encoding not in _UNICODE_ENCODINGS)
 
 
-def _decode_text(name: str, data: bytes) -> str:
+def _decode_text(name: str, data: bytes) -> tuple[str, str]:
+    """Return a file's text and its encoding."""
+    import chardet
+
     if data.startswith(b"\xd0\xcf\x11\xe0"):
         raise UnreadableListError(
             f"{name}: is a spreadsheet of Excel 2003 or older, or an encrypted one, expected .xlsx or .csv"
         )
-    encoding = encoding_of(data)
+    encoding = chardet.detect(
+        _ASCII_LINE_RE.sub(b"", data), include_encodings=_UNICODE_ENCODINGS + _CODE_PAGES, compat_names=False
+    )["encoding"]
+    if encoding is None:
+        line = data.count(b"\n", 0, max(data.find(b"\0"), 0)) + 1
+        raise UnreadableListError(f"{name}:{line}: found a NUL or other binary data, expected text or a spreadsheet")
     try:
         text = data.decode(encoding)
     except UnicodeDecodeError:
-        if encoding != "utf-8-sig":
-            raise UnreadableListError(
-                f"{name}: is damaged: its text begins as {encoding} but cannot be decoded"
-            ) from None
-        text = _decode_by_known_words(data)
+        raise UnreadableListError(f"{name}: is damaged: its text begins as {encoding} but cannot be decoded") from None
     if "\0" in text:
         raise UnreadableListError(
             f"{name}:{text.count(chr(10), 0, text.index(chr(0))) + 1}: found a NUL, expected text"
         )
-    return _remove_common_indent(text.replace("\r\n", "\n").replace("\r", "\n"))
+    return _remove_common_indent(text.replace("\r\n", "\n").replace("\r", "\n")), encoding
 
 
 def _remove_common_indent(text: str) -> str:
@@ -109,14 +117,3 @@ def _remove_common_indent(text: str) -> str:
         return text
     margin = min((len(found[0]) for found in re.finditer(r"(?m)^ *(?=[^ \n])", text)), default=0)
     return re.sub(rf"(?m)^ {{{margin}}}", "", text)
-
-
-def _decode_by_known_words(data: bytes) -> str:
-    """Decode text that is not Unicode, with the encoding that gives the most known words."""
-    found: list[str] = []
-    for encoding in _LEGACY_ENCODINGS:
-        try:
-            found.append(data.decode(encoding))
-        except UnicodeDecodeError:
-            continue
-    return max(found, key=score_known_words) if found else data.decode("latin-1")

@@ -388,7 +388,7 @@ class _FlakeReader:
         for profile in self._filter_usable_names(tuple(node.profiles), place):
             select = deploy_rs.wrapped_system_function(name, profile)
             wrapped = await self._evaluate_options_or_skip(deploy, deploy_rs.WRAPPED_SYSTEM_OPTIONS, select)
-            may_be_nixos |= wrapped is None or wrapped["inputs"] is not None
+            may_be_nixos |= wrapped is None or wrapped["name"] is None or wrapped["inputs"] is not None
             if wrapped and wrapped["inputs"] and (host := await self._find_wrapped_host(name, wrapped, configurations)):
                 found.append((profile, host))
         found = [each for each in found if not each[1].is_container] or found

@@ -39,6 +39,8 @@ from plasmatui.importing.tools import (
 from plasmatui.importing.tools.plain_hives import is_nix, read_nix
 from plasmatui.importing.unread_includes import describe_unread_includes
 from plasmatui.importing.workbooks import read_workbook
+from plasmatui.importing.write import password_variable_of
+from plasmatui.inventory.secrets import Secret
 from plasmatui.text import shown
 
 
@@ -173,12 +175,27 @@ def read_machines_of_files(
                 found += _read_and_note_includes(sources[-1], paths, notes, progress)
             found += (machine for read in notes.deferred_readers for machine in read())
         address_accounting.report_unread_addresses(found, notes)
+        guessed = tuple(f"{source.name}:" for source in sources if source.is_encoding_guessed)
+        found = [_without_guessed_password(each, notes) if each.place.startswith(guessed) else each for each in found]
         return with_jump_users(found)
     except RangeLimitError as error:
         source = next((each for each in reversed(sources) if error.pattern in each.text), sources[-1])
         at = source.text.find(error.pattern)
         place = source.place_of_line(source.text.count("\n", 0, at) + 1) if at >= 0 else source.name
         raise UnreadableListError(f"{place}: found the range {shown(error.pattern)}, expected {error}") from None
+
+
+def _without_guessed_password(machine: ListedMachine, notes: ImportNotes) -> ListedMachine:
+    """Replace a password outside ASCII by a variable. A wrong one, or that of the others, could lock the account."""
+    if machine.bmc is None or (machine.bmc.password.literal or "").isascii():
+        return machine
+    variable = password_variable_of(machine.name.partition(".")[0] or machine.id)
+    notes.add_question(
+        machine.place,
+        f"{machine.name}: the password is skipped, because it has characters outside ASCII and the file's encoding "
+        f'is only guessed. Save the file as UTF-8 (in Excel: "CSV UTF-8") and import it again, or set {variable}',
+    )
+    return replace(machine, bmc=replace(machine.bmc, password=Secret(env=variable)))
 
 
 def _read_and_note_includes(

@@ -206,25 +206,3 @@ NON_MACHINE_KIND_RE: Final = re.compile(
     re.I,
 )
 """Words for things that are not machines of an inventory. (A `VM host` or a `monitoring server` is a machine.)"""
-
-
-def score_known_words(text: str) -> int:
-    """Rate how many known words outside ASCII a text contains, long ones most.
-
-    The result is low for a wrong encoding.
-    """
-    found = _non_ascii_words_pattern().findall(unicodedata.normalize("NFKC", text[:20_000]).casefold())
-    return sum(len(word) ** 2 for word in found)
-
-
-@cache
-def _non_ascii_words_pattern() -> re.Pattern[str]:
-    words = " ".join([*WORDS_BY_CONCEPT.values(), IGNORED_COLUMN_TITLES, _ACCENTED_WORDS]).replace("_", " ").split()
-    return re.compile(
-        "|".join(sorted({re.escape(word) for word in words if not word.isascii()}, key=len, reverse=True))
-    )
-
-
-_ACCENTED_WORDS: Final = """gerät höhe höheneinheit größe süd nord-süd für prüfung straße büro geräte düsseldorf münchen
-    köln zürich hôte unité modèle numéro série amorçage nœud é è ç dirección contraseña número posición año ñ
-    endereço produção posição ł ą ę ś ż ó hasło zarządzanie název umístění ě š č ř ž ů ő ű ş ı ğ å ä ö ü ß"""

@@ -40,7 +40,7 @@ class SharedBmcLogin:
         bmcs = [machine.bmc for machine in machines if machine.bmc and machine.bmc.address]
         drivers = Counter(bmc.driver or "ipmi" for bmc in bmcs)
         users = Counter(bmc.username for bmc in bmcs if bmc.username and bmc.username.isprintable())
-        secrets = Counter(bmc.password.literal for bmc in bmcs if bmc.password.given)
+        secrets = Counter(bmc.password.literal for bmc in bmcs if bmc.password.literal is not None)
         return cls(
             driver=drivers.most_common(1)[0][0] if drivers else "ipmi",
             username=users.most_common(1)[0][0] if users else "",
@@ -89,7 +89,7 @@ class PasswordReferences:
             if not literal:
                 own[literal] = ""
             elif directory is None:
-                own[literal] = {"env": f"{BMC_PASSWORD_VARIABLE}_{re.sub('[^A-Z0-9]', '_', machine.name.upper())}"}
+                own[literal] = {"env": password_variable_of(machine.name)}
             else:
                 path = directory / f"bmc-{machine.name}"
                 files[path] = literal
@@ -126,6 +126,11 @@ class PasswordReferences:
             f"the BMCs have {len(names) + 1} passwords, in {BMC_PASSWORD_VARIABLE}, "
             f"{listed}; --secrets DIR writes them to files"
         )
+
+
+def password_variable_of(node: str) -> str:
+    """Return the variable for a BMC that has a password of its own."""
+    return f"{BMC_PASSWORD_VARIABLE}_{re.sub('[^A-Z0-9]', '_', node.upper())}"
 
 
 def render_inventory(
@@ -248,7 +253,7 @@ def _bmc_field(bmc: ListedBmc, login: SharedBmcLogin, references: PasswordRefere
         found["username"] = bmc.username
     if (literal := bmc.password.literal) is not None and literal in references.reference_by_password:
         found["password"] = references.reference_by_password[literal]
-    elif bmc.password.env and not login.has_password:
+    elif bmc.password.env and (bmc.password.env != BMC_PASSWORD_VARIABLE or not login.has_password):
         found["password"] = {"env": bmc.password.env}
     if bmc.system:
         found["system"] = bmc.system

@@ -96,10 +96,10 @@ def decode(path: Path, data: bytes) -> str:
     if len(data) > LARGEST_FILE:
         raise _inventory_error(path, f"found more than {LARGEST_FILE >> 20} MiB, expected an inventory")
     try:
-        text = data.decode().removeprefix("\ufeff")
+        text = data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
-        good = data[: error.start].decode()
-        message = f"found the byte 0x{data[error.start]:02x}, expected UTF-8 text"
+        good = error.object[: error.start].decode()
+        message = f"found the byte 0x{error.object[error.start]:02x}, expected UTF-8 text"
         raise _inventory_error(path, message, position(good, len(good))) from None
     _check_size_limits(path, text)
     return text

@@ -204,10 +204,12 @@ def test_each_deploy_rs_node_gets_the_system_that_its_profile_wraps(imported):
 def test_deploy_rs_node_whose_system_is_not_among_the_configurations_is_named_and_skipped(imported):
     code, nodes, notes = imported(
         """nixosConfigurations = { web = nixos "web" ""; db = nixos "db" ""; };
-        deploy.nodes.web = { hostname = "192.0.2.1"; profiles.system.path = activate (nixos "web" "extended"); };"""
+        deploy.nodes.web = { hostname = "192.0.2.1"; profiles.system.path = activate (nixos "web" "extended"); };
+        deploy.nodes.broken = { hostname = "192.0.2.2"; profiles.system.path = throw "typo"; };"""
     )
     assert (code, list(nodes)) == (3, ["db"])
     assert "web at 192.0.2.1 is skipped" in notes
+    assert "broken at 192.0.2.2 is skipped" in notes
 
 
 def test_null_settings_of_colmena_are_not_its_defaults(imported):

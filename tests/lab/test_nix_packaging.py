@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import configparser
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -19,8 +20,8 @@ pytestmark = [pytest.mark.lab, pytest.mark.needs("nix-instantiate")]
 ROOT = Path(__file__).parents[2]
 
 IN_NIXPKGS = """
-    asyncssh backports-zstd click clustershell cryptography dnspython grpcio hatchling httptools httpx jinja2
-    markdown-it-py msgspec prometheus-client
+    asyncssh backports-zstd chardet click clustershell cryptography dnspython grpcio hatchling httptools httpx jinja2
+    markdown-it-py msgspec openpyxl prometheus-client
     protobuf pyghmi pyyaml sniffio socksio starlette textual uvicorn
 """
 """Names in pkgs/top-level/python-packages.nix. Look there before you add one."""
@@ -32,6 +33,7 @@ let
   lower = b.genList (n: b.substring n 1 "abcdefghijklmnopqrstuvwxyz") 26;
   lib = (import ROOT/tests/support/nix/nixpkgs.nix).lib // {
     importTOML = file: b.fromTOML (b.readFile file);
+    optionalAttrs = condition: set: if condition then set else { };
     toLower = b.replaceStrings upper lower;
     cleanSource = toString;
     versionOlder = one: other: b.compareVersions one other < 0;
@@ -44,11 +46,14 @@ let
   };
   python3Packages = lib.genAttrs (b.fromJSON ''NAMES'') (name: name) // {
     buildPythonApplication = set: set;
+    buildPythonPackage = set: "${set.pname}==${set.version}";
+    chardet = { outPath = "chardet"; version = "5.2.0"; };
     textual = { outPath = "textual"; version = "8.2.7"; };
   };
   pkgs = {
     callPackage = file: _: import file {
-      inherit lib python3Packages; mtools = "m"; nixos-anywhere = "a"; openssh = "o"; xorriso = "x";
+      inherit lib python3Packages;
+      fetchPypi = set: set; mtools = "m"; nixos-anywhere = "a"; openssh = "o"; xorriso = "x";
     };
     stdenv.hostPlatform.isx86 = true; syslinux = "/syslinux";
     bash = "bash"; git = "git"; coreutils = "/coreutils"; ipxe = "/ipxe";
@@ -93,7 +98,9 @@ def evaluated(tmp_path, monkeypatch):
 def test_package_has_the_version_and_every_dependency(evaluated):
     package = evaluated["package"]
     assert package["version"] == plasmatui.__version__
-    assert {*package["dependencies"], *package["build-system"]} == set(IN_NIXPKGS.split())
+    (tested_chardet,) = re.findall("(?m)^chardet==.*", (ROOT / "constraints.txt").read_text())
+    expected = set(IN_NIXPKGS.replace("chardet", tested_chardet).split())  # that of nixpkgs is too old
+    assert {*package["dependencies"], *package["build-system"]} == expected
     assert all(ROOT.joinpath(*name.split(".")).with_suffix(".py").exists() for name in package["pythonImportsCheck"])
     assert evaluated["app"]["program"] == "/bin/plasmatui"
 

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection
 from typing import Final
 
-from plasmatui.importing.tables.cell_text import as_written
+from plasmatui.importing.tables.cell_text import SPREADSHEET_DATE_RE, as_written
 
 USER_AND_PASSWORD_RE: Final = re.compile(r"([^\s/:,;|]+)(\s*[/:,;|]\s*|\s+)(\S.*)", re.S)
 """User and password in one cell: `root / calvin`."""
@@ -45,6 +45,8 @@ def why_password_is_doubtful(password: str) -> str:
     """Return what in a password may be a mark of the spreadsheet, or an accident; "" if nothing is."""
     if _PROTECTED_TEXT_RE.fullmatch(password):
         return "begins with an apostrophe"
+    if SPREADSHEET_DATE_RE.fullmatch(password):
+        return "has the form of a spreadsheet's date"
     if password != password.strip():
         return "begins or ends with a blank"
     return "" if password.isprintable() else "has a line break or an invisible character"

@@ -7,6 +7,11 @@ from typing import Final
 
 MAX_CELL_CHARS: Final = 1000
 """Most characters of a cell that are read. A card's name and address take fifty."""
+_WHOLE_NUMBER_RE: Final = re.compile(r"-?[0-9]+(?:\.0+)?|-?[0-9]+(?:\.[0-9]*)?[eE][+-]?[0-9]+")
+SPREADSHEET_DATE_RE: Final = re.compile(
+    r"[0-9]{1,2}[-. ]+(?:jan|feb|m[aä]r|mrz|apr|ma[iy]|jun|jul|aug|sep|o[ck]t|nov|de[cz])\w*\.?", re.I
+)
+"""Dates that spreadsheets make of texts such as `mar1` and `dec2`."""
 _TEXT_FORMULA_RE: Final = re.compile(r'="(.*)"', re.S)
 
 
@@ -28,6 +33,17 @@ def tidied(text: str, written: str) -> str:
 def as_written(cell: str) -> str:
     """Return a cell with all its blanks and marks."""
     return cell.written if isinstance(cell, TidiedText) else cell
+
+
+def number_as_text(value: str) -> str:
+    """Return a number as text.
+
+    Whole ones are written in full, since spreadsheets read a MAC address without letters as one.
+    """
+    if not _WHOLE_NUMBER_RE.fullmatch(value) or len(value) >= 40:
+        return clean_cell(value)
+    number = float(value)
+    return str(int(number)) if number.is_integer() and abs(number) < 1e15 else value
 
 
 def clean_cell(text: str) -> str:

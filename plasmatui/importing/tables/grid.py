@@ -20,7 +20,6 @@ MAX_PART_BYTES: Final = 64 << 20
 MAX_COLUMNS: Final = 500
 MAX_SHEETS: Final = 100
 _MAX_MERGED_AREAS: Final = 10_000
-_READ_CHUNK_BYTES: Final = 1 << 16
 
 XmlAttributes = dict[str, str]
 
@@ -96,6 +95,12 @@ class SheetGrid:
                     self.cells_by_row.setdefault(row, {}).setdefault(column, text)
 
 
+def check_part_size(file_name: str, part: zipfile.ZipInfo) -> None:
+    """Raise `UnreadableListError` if a part is too large. zipfile unpacks no more than a part declares."""
+    if part.file_size > MAX_PART_BYTES:
+        raise UnreadableListError(f"{file_name}: unpacks to more than {MAX_PART_BYTES >> 20} MiB")
+
+
 def parse_xml_part(
     archive: zipfile.ZipFile,
     file_name: str,
@@ -126,14 +131,9 @@ def parse_xml_part(
     if on_text is not None:
         parser.CharacterDataHandler = on_text
     try:
+        check_part_size(file_name, archive.getinfo(part))
         with archive.open(part) as file:
-            size = 0
-            while piece := file.read(_READ_CHUNK_BYTES):
-                size += len(piece)
-                if size > MAX_PART_BYTES:
-                    raise UnreadableListError(f"{file_name}: unpacks to more than {MAX_PART_BYTES >> 20} MiB")
-                parser.Parse(piece, False)
-            parser.Parse(b"", True)
+            parser.ParseFile(file)
     except KeyError:
         raise UnreadableListError(f"{file_name}: lacks its part {part}") from None
     except expat.ExpatError as error:

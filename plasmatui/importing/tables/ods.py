@@ -11,10 +11,9 @@ from typing import Final
 
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import UnreadableListError
-from plasmatui.importing.tables.cell_text import MAX_CELL_CHARS
+from plasmatui.importing.tables.cell_text import MAX_CELL_CHARS, number_as_text
 from plasmatui.importing.tables.grid import MAX_COLUMNS, MAX_SHEETS, SheetGrid, XmlAttributes, parse_xml_part
 from plasmatui.importing.tables.text_tables import Sheet, TextRun, join_text_runs
-from plasmatui.importing.tables.xlsx import number_as_text
 
 _ODS_MIME_TYPE: Final = b"application/vnd.oasis.opendocument.spreadsheet"
 _MAX_REPEATED_ROWS: Final = 1000

@@ -14,6 +14,7 @@ from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine, L
 from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.ranges import expand_addresses, expand_if_range, expand_machine_range
 from plasmatui.importing.tables.bmc_logins import USER_AND_PASSWORD_RE, split_login, why_password_is_doubtful
+from plasmatui.importing.tables.cell_text import SPREADSHEET_DATE_RE
 from plasmatui.importing.tables.columns import ColumnsByRole, TableColumn, assign_column_roles, describe_column_roles
 from plasmatui.importing.tables.layout import TableBlock, find_table_blocks, rack_of_heading_row
 from plasmatui.importing.tables.ssh_columns import SSH_ROLES, parse_login_cells
@@ -36,10 +37,6 @@ _EMPTY_UNIT_RE: Final = re.compile(
 """Texts that mark an empty rack unit."""
 _TRAILING_REMARK_RE: Final = re.compile(r"(?<=[\w.-])\s+\([^()]*\)$")
 """A remark behind a name: `db01 (old)`."""
-_SPREADSHEET_DATE_RE: Final = re.compile(
-    r"[0-9]{1,2}[-. ]+(?:jan|feb|m[aä]r|mrz|apr|ma[iy]|jun|jul|aug|sep|o[ck]t|nov|de[cz])\w*\.?", re.I
-)
-"""Dates that spreadsheets make of names such as `mar1` and `dec2`."""
 _TOTAL_ROW_RE: Final = re.compile(r"(sum|summe|total|gesamt|somme|suma|totale|итого|合計|合计|小計)\b.*", re.I)
 
 
@@ -306,7 +303,7 @@ def _accept_machine(table: _Table, group: Sequence[_Entry], notes: ImportNotes) 
         return False
     elif not nics and (kind_match := NON_MACHINE_KIND_RE.search(name)):
         notes.skip_non_machine(name, place, f'"{kind_match[0]}" in its name, and neither BMC nor MAC address')
-    elif _SPREADSHEET_DATE_RE.fullmatch(name):
+    elif SPREADSHEET_DATE_RE.fullmatch(name):
         notes.add_question(place, f'found "{name}", expected a name: a spreadsheet makes dates of some; skipped')
     else:
         return True

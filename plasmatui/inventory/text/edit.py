@@ -55,7 +55,7 @@ class Edit:
 
     def diff(self) -> str:
         """Return the change as a unified diff, with literal passwords masked."""
-        texts = [data.decode().removeprefix(_BOM) for data in (self.before, self.after)]
+        texts = [data.decode("utf-8-sig") for data in (self.before, self.after)]
         old, new = (text.splitlines(keepends=True) for text in _mask_secrets(texts))
         lines = difflib.unified_diff(old, new, str(self.path), str(self.path))
         return "".join(line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n" for line in lines)

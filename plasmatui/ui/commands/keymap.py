@@ -92,7 +92,7 @@ def load_keymap(path: Path | None = None) -> tuple[Keymap, list[str]]:
     """
     path = path or keymap_path()
     try:
-        with path.open(encoding="utf-8") as file:
+        with path.open(encoding="utf-8-sig") as file:
             text = file.read(_MAX_KEYMAP_CHARS + 1)
     except FileNotFoundError:
         return default_keymap(), []
@@ -104,7 +104,7 @@ def load_keymap(path: Path | None = None) -> tuple[Keymap, list[str]]:
 
     try:
         # Read everything as plain strings, because `=` and `on` have a special meaning in YAML.
-        user_keymap = read_plain(text.removeprefix("\ufeff"), texts=True)
+        user_keymap = read_plain(text, texts=True)
     except PlainError as error:
         return default_keymap(), [f"{path}:{error.line}:{error.column}: invalid YAML: {error}"]
     keys, problems = _apply_user_keymap({} if user_keymap in (None, "") else user_keymap)

@@ -59,7 +59,7 @@ def read_bundle(directory: Path) -> Bundle:
         size = manifest.stat().st_size
         if size > MAX_MANIFEST_BYTES:
             raise BundleError(f"{manifest}: {size} bytes; a manifest has at most {MAX_MANIFEST_BYTES}")
-        content: object = read_plain(manifest.read_bytes().decode().removeprefix("\ufeff"))
+        content: object = read_plain(manifest.read_bytes().decode("utf-8-sig"))
     except FileNotFoundError as error:
         raise BundleError(f"{manifest}: there is no such file; a bundle is a directory with {MANIFEST_FILE}") from error
     except NotADirectoryError as error:

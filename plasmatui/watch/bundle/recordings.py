@@ -11,7 +11,7 @@ from typing import IO, Final
 
 import msgspec
 
-from plasmatui.base.textfile import open_bytes, open_lines
+from plasmatui.base.textfile import encoding_of, open_bytes, open_lines
 from plasmatui.knowledge import log_formats
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.watch.bundle.bundle import BundleError, BundleFile
@@ -259,8 +259,8 @@ def _find_timed_range(data: bytes) -> tuple[int, int]:
 
 def normalise_console_text(data: bytes) -> bytes:
     """Convert console text from UTF-16 and remove a prefix that was added to every line after recording."""
-    if data.startswith((b"\xff\xfe", b"\xfe\xff")):
-        data = data.decode("utf-16", "replace").encode()
+    if (encoding := encoding_of(data[:64])).startswith("utf-16"):
+        data = data.decode(encoding, "replace").encode()
     lines = [line for line in data[:_CHUNK_BYTES].splitlines()[:_PREFIX_SAMPLE_LINES] if line.strip()]
     for prefix_re in _LINE_PREFIX_RES:
         if len(lines) > 1 and all(prefix_re.match(line) for line in lines):

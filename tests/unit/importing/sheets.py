@@ -7,13 +7,20 @@ import re
 import zipfile
 from xml.sax.saxutils import escape, quoteattr
 
-_MAIN = 'xmlns="http://schemas.openxmlformats.org/spreadsheetml/2006/main"'
+MAIN_NAMESPACE = 'xmlns="http://schemas.openxmlformats.org/spreadsheetml/2006/main"'
 _DOCUMENT = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
 _PACKAGE = "http://schemas.openxmlformats.org/package/2006/relationships"
+_TYPE = "application/vnd.openxmlformats-officedocument.spreadsheetml"
+_CONTENT_TYPES = (
+    '<Types xmlns="http://schemas.openxmlformats.org/package/2006/content-types">'
+    f'<Override PartName="/xl/workbook.xml" ContentType="{_TYPE}.sheet.main+xml"/>'
+    f'<Override PartName="/xl/sharedStrings.xml" ContentType="{_TYPE}.sharedStrings+xml"/></Types>'
+)
 _STYLES = (
-    f'<styleSheet {_MAIN}><numFmts><numFmt numFmtId="164" formatCode="&quot;192.0.2.&quot;0"/></numFmts>'
+    f'<styleSheet {MAIN_NAMESPACE}><numFmts><numFmt numFmtId="164" formatCode="&quot;192.0.2.&quot;0"/></numFmts>'
     '<fonts><font><strike val="0"/></font><font><strike/></font></fonts><cellStyleXfs><xf fontId="1"/></cellStyleXfs>'
-    '<cellXfs><xf fontId="0"/><xf fontId="1"/><xf fontId="0" numFmtId="164"/></cellXfs></styleSheet>'
+    '<cellXfs><xf fontId="0"/><xf fontId="1"/><xf fontId="0" numFmtId="164"/>'
+    '<xf numFmtId="16"/></cellXfs></styleSheet>'
 )
 
 
@@ -35,7 +42,7 @@ def xlsx(text: str, doctype: str = "") -> bytes:
             for number, (name, _) in enumerate(sheets, 1)
         )
         archive.writestr(
-            "xl/workbook.xml", f'<workbook {_MAIN} xmlns:r="{_DOCUMENT}"><sheets>{listed}</sheets></workbook>'
+            "xl/workbook.xml", f'<workbook {MAIN_NAMESPACE} xmlns:r="{_DOCUMENT}"><sheets>{listed}</sheets></workbook>'
         )
         related = "".join(
             f'<Relationship Id="rId{number}" Type="{_DOCUMENT}/worksheet" Target="worksheets/sheet{number}.xml"/>'
@@ -45,8 +52,9 @@ def xlsx(text: str, doctype: str = "") -> bytes:
         for number, (_, body) in enumerate(sheets, 1):
             archive.writestr(f"xl/worksheets/sheet{number}.xml", doctype + body)
         archive.writestr("xl/styles.xml", _STYLES)
+        archive.writestr("[Content_Types].xml", _CONTENT_TYPES)
         texts = "".join(f"<si><t>{escape(each)}</t></si>" for each in shared)
-        archive.writestr("xl/sharedStrings.xml", f"<sst {_MAIN}>{texts}</sst>")
+        archive.writestr("xl/sharedStrings.xml", f"<sst {MAIN_NAMESPACE}>{texts}</sst>")
     return out.getvalue()
 
 
@@ -91,7 +99,8 @@ def _sheet(body: str, shared: list[str]) -> str:
     areas = "".join(
         f'<mergeCell ref="{_letters(a[1])}{a[0] + 1}:{_letters(b[1])}{b[0] + 1}"/>' for a, b in merged.items()
     )
-    return f"<worksheet {_MAIN}><sheetData>{''.join(written)}</sheetData><mergeCells>{areas}</mergeCells></worksheet>"
+    content = f"<sheetData>{''.join(written)}</sheetData><mergeCells>{areas}</mergeCells>"
+    return f"<worksheet {MAIN_NAMESPACE}>{content}</worksheet>"
 
 
 def _letters(column: int) -> str:

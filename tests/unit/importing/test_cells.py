@@ -9,7 +9,7 @@ from plasmatui.importing.tables.html import read_html_tables
 from plasmatui.importing.tables.ods import read_ods
 from plasmatui.importing.tables.text_tables import SheetRow, read_table
 from plasmatui.importing.tables.xlsx import read_xlsx
-from tests.unit.importing.sheets import ods, ods_row, with_part, xlsx
+from tests.unit.importing.sheets import MAIN_NAMESPACE, ods, ods_row, with_part, xlsx
 
 SHEET = "xl/worksheets/sheet1.xml"
 STRUCK_RUN, PLAIN_RUN = "<r><rPr><strike/></rPr><t>%s</t></r>", "<r><rPr><b/></rPr><t>%s</t></r>"
@@ -21,8 +21,12 @@ HTML_STYLES = "<style>.xl65\n\t{color:red;\n\ttext-decoration:line-through;}</st
 
 
 def of_xlsx(cell: str, shared: str = "") -> SheetRow:
-    book = with_part(xlsx("a"), SHEET, f"<worksheet><sheetData><row>{cell}</row></sheetData></worksheet>")
-    return next(read_xlsx(SourceFile("x", with_part(book, "xl/sharedStrings.xml", f"<sst>{shared}</sst>")))).rows[0]
+    book = with_part(
+        xlsx("a"), SHEET, f"<worksheet {MAIN_NAMESPACE}><sheetData><row>{cell}</row></sheetData></worksheet>"
+    )
+    return next(
+        read_xlsx(SourceFile("x", with_part(book, "xl/sharedStrings.xml", f"<sst {MAIN_NAMESPACE}>{shared}</sst>")))
+    ).rows[0]
 
 
 def of_ods(*rows: str) -> tuple[SheetRow, ...]:
@@ -64,14 +68,14 @@ CELLS = {
     "escapes": (
         "a|& 🖥 _x0041_",
         [
-            ("text", "<t>a|&amp;_x0020__xD83D__xDDA5_ _x005F_x0041_</t>"),
+            ("text", "<t>a|&amp; 🖥 _x005F_x0041_</t>"),
             ("ods", "<p>a|&amp;<s/>🖥 _x0041_</p>"),
             ("html", "<td>a|&amp;&nbsp;&#x1F5A5; _x0041_"),
             ("csv", "a|& 🖥 _x0041_"),
             ("markdown", r"a\|& 🖥 _x0041_"),
         ],
     ),
-    "half of a surrogate pair": ("a\ufffd", [("text", "<t>a_xD83D_</t>")]),
+    "a text that has become a date": ("1-Mar", [("xlsx", '<c s="3"><v>45352</v></c>'), ("csv", "1-Mar")]),
     "a part is struck out": (
         "new",
         [
@@ -102,7 +106,7 @@ CELLS = {
     "a phonetic guide or a note": (
         "東京",
         [
-            ("text", "<t>東京</t><rPh><t>とうきょう</t></rPh>"),
+            ("text", "<t>東京</t><rPh sb='0' eb='2'><t>とうきょう</t></rPh>"),
             ("ods", "<p><ruby><ruby-base>東京</ruby-base><ruby-text>とうきょう</ruby-text></ruby></p>"),
             ("ods", "<annotation><p>note</p></annotation><p>東京</p><frame><text-box><p>box</p></text-box></frame>"),
             ("html", "<td><ruby>東京<rt>とうきょう</rt></ruby>"),
@@ -127,10 +131,12 @@ CELLS = {
         "FALSE",
         [("xlsx", '<c t="b"><v>0</v></c>'), ("ods", '<table-cell value-type="boolean"><p>FALSE</p></table-cell>')],
     ),
+    "a formula whose value is empty": ("", [("xlsx", '<c t="str"><f>""</f><v/></c><c><v>1</v></c>')]),
     "a formula with an error": (
         "?",
         [
             ("xlsx", '<c t="e"><f>A9</f><v>#REF!</v></c>'),
+            ("xlsx", "<c><f>A9</f><v/></c>"),
             ("ods", '<table-cell formula="of:=A9" value-type="error"><p>#REF!</p></table-cell>'),
         ],
     ),

@@ -15,10 +15,11 @@ from plasmatui.importing.machine import ImportNotes, UnreadableListError
 from plasmatui.importing.merge_entries import common_domain_of, join_entries
 from plasmatui.importing.write import render_inventory
 from plasmatui.inventory.loader import load
-from tests.unit.importing.sheets import xlsx
+from tests.unit.importing.sheets import with_part, xlsx
 from tests.unit.importing.test_lists import LISTS, sections
 
 ENTITIES = '<!DOCTYPE x [<!ENTITY a "aaaa"><!ENTITY b "&a;&a;">]>'
+MERGED_SHEET = '<worksheet><mergeCells><mergeCell ref="A1:XFD1048576"/></mergeCells></worksheet>'
 LAUGHS = "a0: &a0 {mac: x}\n" + "".join(f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 9)}]\n" for n in range(1, 12))
 
 
@@ -37,6 +38,9 @@ def bomb() -> bytes:
     ("data", "said"),
     [
         (xlsx("Name | MAC\nn1 | 02:00:00:00:00:01", ENTITIES), "document type"),
+        (with_part(xlsx("a"), "xl/worksheets/sheet1.xml", MERGED_SHEET), "more cells"),
+        (with_part(xlsx("a"), "xl/workbook.xml", "<workbook/>"), "save it again"),
+        (bytes(range(256)), "binary data"),
         (b"PK\x03\x04 and no zip", "no list"),
         (LAUGHS.encode(), "aliases"),
         (b"[" * 100_000, "levels"),
