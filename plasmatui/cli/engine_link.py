@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from plasmatui.cli.failure import EXIT_REFUSED, Failure
-from plasmatui.cli.output import print_note, sanitise
+from plasmatui.cli.output import print_note, sanitise, warn_not_stored
 from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import NOBODY, EngineError, EngineUnreachableError
 from plasmatui.model import wire
@@ -92,8 +92,11 @@ async def connect_to_running_engine(settings: Settings, *, read_only: bool = Fal
     if (remote := settings.remote) is not None:
         from plasmatui.client.pipe import connect_remote
 
-        return await connect_remote(remote, kind="cli", read_only=read_only)
-    return await connect(engine_paths(settings.inventory_path(start_rack=False)), kind="cli", read_only=read_only)
+        client = await connect_remote(remote, kind="cli", read_only=read_only)
+    else:
+        client = await connect(engine_paths(settings.inventory_path(start_rack=False)), kind="cli", read_only=read_only)
+    client.on_not_stored = warn_not_stored
+    return client
 
 
 @contextlib.asynccontextmanager
@@ -102,6 +105,7 @@ async def _client_session(
 ) -> AsyncIterator[EngineClient]:
     """Print the engine's notices, and close the connection at the end."""
     async with client:
+        client.on_not_stored = warn_not_stored
         for notice in client.welcome.notices if notices else ():
             print_note(f"plasmatui: {sanitise(notice)}")
         if verbose:

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 JSON_SCHEMA_VERSION = 1
 """Version of the `--json` output. Increase it when a key is removed or changes its meaning."""
 
+_NOT_STORED_KEY = "not_stored"
+"""Key of the warning that the engine has not stored a change, in `--json` and in the command's click context."""
 
 _SGR_CODE_BY_STYLE = {
     "bold": "1",
@@ -103,9 +105,26 @@ def sanitise(text: str) -> str:
     return clean_line(text)
 
 
+def warn_not_stored(warning: str) -> None:
+    """Print once that the engine has not stored this command's change, and add that to the command's JSON."""
+    notes = _command_notes()
+    if _NOT_STORED_KEY not in notes:
+        notes[_NOT_STORED_KEY] = sanitise(warning)
+        print_note(f"plasmatui: {sanitise(warning)}")
+
+
 def print_json(value: Mapping[str, Any]) -> None:
     """Print `value` as JSON, with the schema version first."""
-    _echo(json_text(value))
+    warning = _command_notes().get(_NOT_STORED_KEY)
+    _echo(json_text({**value, _NOT_STORED_KEY: warning} if warning else value))
+
+
+def _command_notes() -> dict[str, Any]:
+    """Return a dictionary that lasts as long as the running command."""
+    import click
+
+    context = click.get_current_context(silent=True)
+    return {} if context is None else context.meta
 
 
 def json_text(value: Mapping[str, Any]) -> str:

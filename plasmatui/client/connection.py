@@ -89,6 +89,7 @@ class EngineClient:
         on_console: called with each `ConsoleData` (after `ConsoleOpen`).
         on_logs: called with each `LogLines` (after `FollowLogs`).
         on_exchange: called with each `Exchange` (after `FollowTrace`).
+        on_not_stored: called with a warning when a request has taken effect, but the journal could not be written.
         on_lost: called once, with the reason, when the connection ends without `close`.
         dismissed: the engine announced its end. Without this, a lost connection means a crash.
     """
@@ -109,6 +110,7 @@ class EngineClient:
         self.on_console: Callable[[wire.ConsoleData], None] | None = None
         self.on_logs: Callable[[wire.LogLines], None] | None = None
         self.on_exchange: Callable[[Exchange], None] | None = None
+        self.on_not_stored: Callable[[str], None] | None = None
         self.on_lost: Callable[[str], None] | None = None
         self.dismissed = False
         self._reader = reader
@@ -317,6 +319,8 @@ class EngineClient:
                 on_item(message.body)
         else:
             self._track_running_operations(message.body)
+            if message.not_stored and self.on_not_stored is not None:
+                self.on_not_stored(message.not_stored)
             future = self._reply_future_by_id.pop(message.id, None)
             if future is not None and not future.done():
                 if message.problem is not None:

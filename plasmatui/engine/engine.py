@@ -557,6 +557,7 @@ class Engine:
         self._store.flush()
         await self._server.close(f"the engine was stopped: {self.stop_reason}")
         await self._syslog_forwarder.close()
+        await self._journal.why_not_stored()  # a deleted journal can only be filled again while it is open
         await self._journal.close()
         self._shared_socket.release_lock()
         self._crashing_jobs.close()
@@ -768,10 +769,22 @@ class Engine:
 
     def _on_journal_problem(self, text: str) -> None:
         log.warning("%s", text)
-        self._store.set_notice("journal", self._journal.write_problem)
+        problem = self._journal.write_problem
+        self._store.set_notice("journal", problem and f"{problem}. A restart of the engine would lose new changes")
         self._store.publish_note(text)
         if replaced := self._journal.pop_replacement_notice():
-            self.lost_journal.record_loss(replaced)
+            self._store_state_again()
+            self.lost_journal.record_loss(replaced, is_state_stored_again=self._has_restored_state)
+        self.lost_journal.update_files(is_journal_written=not problem)
+
+    def _store_state_again(self) -> None:
+        """Write what the next engine needs into a journal that has replaced a damaged or deleted one."""
+        self._memory.store_all_again()
+        for record in self._store.operations.values():
+            if not record.state.ended and record.number not in self._incompatible_operations.numbers:
+                self._journal.put_operation(record)
+        if self._has_restored_state:
+            self._store.write_snapshot_to_journal()
 
     def _on_heartbeat(self) -> None:
         self._team_consoles.take_needed_consoles()

@@ -41,6 +41,9 @@ class JournalStore(Protocol):
     async def flush(self) -> bool:
         """Wait until everything so far is written. Return False if it cannot be written now."""
 
+    async def why_not_stored(self) -> str:
+        """Wait briefly until everything so far is in the file at the journal's path. Return why it is not, or ""."""
+
     async def read_last_numbers(self) -> LastJournalNumbers:
         """Return the highest numbers in use, from which a new engine continues."""
 

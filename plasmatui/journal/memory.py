@@ -69,6 +69,10 @@ class JournalKeyValueStore:
                     found[key[len(prefix) :]] = value
             self._journal.put_rows([(UPSERT_FACT_SQL, (key, value))])
 
+    def store_all_again(self) -> None:
+        """Write every fact, after the journal's file was replaced."""
+        self._journal.put_rows([(UPSERT_FACT_SQL, row) for row in self._value_by_key.items()])
+
     def rename_keys(self, new_key_by_old: Mapping[str, str]) -> None:
         """Give facts their new keys, all at once."""
         moved = {new: self._value_by_key.pop(old) for old, new in new_key_by_old.items() if old in self._value_by_key}

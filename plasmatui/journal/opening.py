@@ -6,10 +6,29 @@ import contextlib
 import os
 import sqlite3
 import time
+from dataclasses import dataclass
 from pathlib import Path
 
 from plasmatui.journal.salvage import salvage_rows
 from plasmatui.journal.schema import NewerSchemaError, prepare_schema
+
+
+@dataclass(frozen=True)
+class JournalFiles:
+    """The inodes of the database and of its WAL, 0 for a missing one. An emptied database counts as missing."""
+
+    database: int
+    wal: int
+
+    @classmethod
+    def at(cls, path: Path) -> JournalFiles:
+        """Return the files that are at `path` now. Raises `OSError` if they cannot be looked up."""
+        database = wal = 0
+        with contextlib.suppress(FileNotFoundError):
+            status = path.stat()
+            database = status.st_ino if status.st_size else 0
+            wal = path.with_name(f"{path.name}-wal").stat().st_ino
+        return cls(database, wal)
 
 
 def open_journal(path: Path, *, is_known_corrupt: bool) -> tuple[sqlite3.Connection, str]:
@@ -70,6 +89,16 @@ def connect_while_unwritable(uri: str) -> sqlite3.Connection:
         else:
             return connection
     return sqlite3.connect(f"{uri}&immutable=1", uri=True)
+
+
+def close_detached(connection: sqlite3.Connection) -> None:
+    """Close a connection whose files are no longer those at its path.
+
+    The WAL is emptied into its own database first, so that SQLite cannot apply it to another one at that path.
+    """
+    with contextlib.suppress(sqlite3.Error):
+        connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+    close_quietly(connection)
 
 
 def close_quietly(connection: sqlite3.Connection | None) -> None:

@@ -1,9 +1,9 @@
 """The SQLite journal: one writer thread with a queue of limited size, and separate readers.
 
 WAL with `synchronous=NORMAL` survives the death of the process at any point. A power failure may lose the last commits,
-but does not damage the file. Rows about operations are synced to the disk, so that the intent of a step is never lost.
-If the disk is full, or the file read-only or corrupt, the engine continues: rows wait in memory until the file can be
-written again.
+but does not damage the file. Rows about operations and audit lines are synced to the disk, so that neither the intent
+of a step nor a user's change is lost. If the disk is full, or the file read-only or corrupt, the engine continues: rows
+wait in memory until the file can be written again. A write counts only if the open file is still the one at the path.
 """
 
 from __future__ import annotations
@@ -29,7 +29,14 @@ import msgspec
 from plasmatui.base.background import log_crash
 from plasmatui.journal import operations
 from plasmatui.journal.journal import LastJournalNumbers
-from plasmatui.journal.opening import close_quietly, connect_while_unwritable, is_corruption_error, open_journal
+from plasmatui.journal.opening import (
+    JournalFiles,
+    close_detached,
+    close_quietly,
+    connect_while_unwritable,
+    is_corruption_error,
+    open_journal,
+)
 from plasmatui.journal.operations import PendingOperationChanges
 from plasmatui.journal.pruning import prune
 from plasmatui.journal.records import read_record
@@ -60,6 +67,9 @@ SLOW_WRITE_SECONDS = 5.0
 FLUSH_BEFORE_READ_TIMEOUT = 3.0
 """Seconds that a reader waits for earlier rows to be written."""
 
+CONFIRM_WRITE_TIMEOUT = 3.0
+"""Seconds that a reply waits for its change to be written."""
+
 ROWS_BETWEEN_PRUNES = 10_000
 """Rows written between two deletions of old rows."""
 
@@ -85,6 +95,10 @@ class _WriteBatch:
     operations: dict[int, PendingOperationChanges]
     last_request_number: int
     is_closing: bool
+
+
+class _JournalDetachedError(Exception):
+    """Rows were written to a file that has been deleted, moved or replaced."""
 
 
 class SqliteJournal:
@@ -113,6 +127,9 @@ class SqliteJournal:
         self._pending_operations: dict[int, PendingOperationChanges] = {}
         self._operations_being_written: dict[int, PendingOperationChanges] = {}
         self._is_corrupt = False
+        self._opened_files: JournalFiles | None = None
+        self._was_detached = False  # until a new file is open
+        self._replacement_count = 0
         self._rows_since_prune = 0
         self._write_started_at = 0.0  # monotonic start time of the running write, 0: none
         self._write_request_count = 0
@@ -144,7 +161,7 @@ class SqliteJournal:
         self._read_executor.shutdown(wait=False)
 
     def pop_replacement_notice(self) -> str:
-        """Return once why a new journal was begun in place of a damaged one, or ""."""
+        """Return once why a new journal was begun in place of a damaged or deleted one, or ""."""
         replaced, self._replacement_notice = self._replacement_notice, ""
         return replaced
 
@@ -194,6 +211,21 @@ class SqliteJournal:
             self._flush_waiters.append((self._write_request_count, future))
         return await future
 
+    async def why_not_stored(self) -> str:
+        if problem := self.write_problem or self.slow_write_warning:
+            return problem
+        try:
+            async with asyncio.timeout(CONFIRM_WRITE_TIMEOUT):
+                while True:
+                    replacement_count = self._replacement_count
+                    self.put_rows(())  # even without rows, the writer checks that its file is still there
+                    if not await self.flush():
+                        return self.write_problem
+                    if replacement_count == self._replacement_count:  # otherwise `on_problem` has queued rows again
+                        return ""
+        except TimeoutError:
+            return f"the journal {self._path} was not written within {CONFIRM_WRITE_TIMEOUT:g} s"
+
     def put_rows(self, rows: Iterable[SqlStatement]) -> None:
         """Write statements with their values in one transaction."""
         with self._writer_condition:
@@ -237,15 +269,13 @@ class SqliteJournal:
             batch = self._next_batch(wait=connection is not None)
             self._write_started_at = time.monotonic()
             was_corrupt, self._is_corrupt = self._is_corrupt, False
+            was_open = connection is not None
             try:
                 if was_corrupt:
                     close_quietly(connection)
                     connection = None
                 if connection is None:
-                    connection, notice = open_journal(self._path, is_known_corrupt=was_corrupt)
-                    if notice:
-                        self._replacement_notice = notice
-                        self._notify_from_thread(notice)
+                    connection = self._open_file(is_known_corrupt=was_corrupt)
                     if operations.split_legacy_records(connection):
                         with contextlib.suppress(sqlite3.OperationalError):  # it needs room for a copy
                             connection.execute("VACUUM")
@@ -254,9 +284,19 @@ class SqliteJournal:
                     prune(connection)
                     self._rows_since_prune = 0
                 lost = _commit_batch(connection, batch)
+                if JournalFiles.at(self._path) != self._opened_files:
+                    raise _JournalDetachedError
                 self._rows_since_prune += len(batch.rows) + sum(
                     1 + len(each.node_records) for each in batch.operations.values()
                 )
+            except _JournalDetachedError:
+                assert connection is not None
+                close_detached(connection)
+                connection, self._was_detached = None, True
+                if was_open:
+                    self._requeue(batch)
+                    continue
+                self._on_batch_failed(batch, "it was deleted or replaced as soon as it was opened")
             except (sqlite3.Error, UnicodeDecodeError, OSError, NewerSchemaError) as error:
                 close_quietly(connection)
                 connection = None
@@ -265,9 +305,6 @@ class SqliteJournal:
                     self._is_corrupt = True
                     continue
                 self._on_batch_failed(batch, str(error))
-                if batch.is_closing:
-                    break
-                continue
             except Exception as error:  # noqa: BLE001 - a bug must not end the journal
                 close_quietly(connection)
                 connection = None
@@ -276,13 +313,27 @@ class SqliteJournal:
                 self._on_batch_failed(
                     batch, f"its writer crashes with {type(error).__name__}. This is a bug in plasmatui"
                 )
-                if batch.is_closing:
-                    break
-                continue
-            self._on_batch_written(batch, lost)
+            else:
+                self._on_batch_written(batch, lost)
             if batch.is_closing:
                 break
         close_quietly(connection)
+
+    def _open_file(self, *, is_known_corrupt: bool) -> sqlite3.Connection:
+        """Open the journal, and report if it lacks what was written before."""
+        # After a failed write the file is closed, and users who free space may delete it meanwhile.
+        if self._opened_files is not None and JournalFiles.at(self._path).database != self._opened_files.database:
+            self._was_detached = True
+        connection, notice = open_journal(self._path, is_known_corrupt=is_known_corrupt and not self._was_detached)
+        self._opened_files = JournalFiles.at(self._path)
+        if self._was_detached and not notice:
+            notice = f"the journal {self._path} was deleted or replaced while the engine was running"
+        self._was_detached = False
+        if notice:
+            self._replacement_notice = notice
+            self._replacement_count += 1
+            self._notify_from_thread(notice)
+        return connection
 
     def _next_batch(self, *, wait: bool) -> _WriteBatch:
         """Return all rows to write. Without `wait` (when the file must be opened), there may be none."""
@@ -291,7 +342,7 @@ class SqliteJournal:
                 self._writer_condition.wait_for(lambda: self._is_closing, self._retry_interval)
             elif wait:
                 self._writer_condition.wait_for(
-                    lambda: self._pending_rows or self._pending_operations or self._is_corrupt or self._is_closing
+                    lambda: self._write_request_count > self._completed_request_count or self._is_closing
                 )
             self._restore_overflowed_facts()
             batch = _WriteBatch(
@@ -546,7 +597,8 @@ def _commit_batch(connection: sqlite3.Connection, batch: _WriteBatch) -> int:
     if not batch.rows and not batch.operations:
         return 0
     lost = 0
-    connection.execute(f"PRAGMA synchronous={'FULL' if batch.operations else 'NORMAL'}")
+    needs_sync = batch.operations or any(statement == _INSERT_AUDIT_SQL for statement, _ in batch.rows)
+    connection.execute(f"PRAGMA synchronous={'FULL' if needs_sync else 'NORMAL'}")
     connection.execute("BEGIN IMMEDIATE")
     try:
         for statement, rows in groupby(batch.rows, key=itemgetter(0)):

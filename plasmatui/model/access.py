@@ -46,6 +46,7 @@ REQUEST_ROLES: dict[type, Role] = {
     requests.StopEngine: Role.ADMIN,
     requests.Reload: Role.ADMIN,
     requests.AcknowledgeLoss: Role.OPERATOR,
+    requests.AwaitStored: Role.VIEWER,
     requests.RefreshInventory: Role.VIEWER,  # every plan does the same
     requests.AskTimeline: Role.VIEWER,
     requests.ListLogs: Role.VIEWER,

@@ -1,6 +1,6 @@
 """Version and frame size of the protocol (`wire`), kept separate for clients that load few messages."""
 
-PROTOCOL = 36
+PROTOCOL = 37
 """Increase this whenever a struct of `wire` changes in a way that an older side cannot read."""
 
 MAX_FRAME = 16 * 1024 * 1024

@@ -282,6 +282,10 @@ class AcknowledgeLoss(msgspec.Struct, frozen=True, tag="acknowledge-loss"):
     """End the notice that the journal was lost. Reply: `Done`, with that notice if there was one."""
 
 
+class AwaitStored(msgspec.Struct, frozen=True, tag="await-stored"):
+    """Wait until all changes so far are in the journal, such as the end of an operation. Reply: `Done`."""
+
+
 class RefreshInventory(msgspec.Struct, frozen=True, tag="refresh-inventory"):
     """Read the inventory again if it changed on disk. Reply: as for `Reload` if it did, otherwise `Done`."""
 
@@ -547,6 +551,7 @@ RequestBody = (
     | Reload
     | RefreshInventory
     | AcknowledgeLoss
+    | AwaitStored
     | AskTimeline
     | ListLogs
     | ListOldLogs

@@ -91,9 +91,12 @@ class Item(msgspec.Struct, frozen=True, tag="item"):
 
 
 class Reply(msgspec.Struct, frozen=True, tag="reply"):
+    """The answer to a request. `not_stored`: a warning that its change is in effect, but not in the journal."""
+
     id: int
     body: ReplyBody | None = None
     problem: Problem | None = None
+    not_stored: str = ""
 
 
 EngineMessage = Item | Reply | Changes | LogLines | ConsoleData | Exchange | Goodbye

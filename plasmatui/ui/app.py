@@ -23,6 +23,7 @@ from plasmatui.ui.console.feeds import ConsoleSubscriptions
 from plasmatui.ui.context import Context, ContextApp
 from plasmatui.ui.options import SwitchInventoryResult, TuiOptions
 from plasmatui.ui.screens.main import MainScreen
+from plasmatui.ui.screens.toasts_and_workers import show_toast
 from plasmatui.ui.state.engine_connection import EngineLink
 from plasmatui.ui.state.store import EngineStateStore
 from plasmatui.ui.terminal import crash
@@ -53,6 +54,7 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
             options, store, link, ConsoleSubscriptions(link), keymap, Glyphs(options.ascii), store.now
         )
         link.on_online = self.context.hub.resume_after_reconnect
+        link.on_not_stored = lambda warning: show_toast(self.screen, warning, "warning")
         for file in theme_files.values():
             self.register_theme(file.theme)
         self.theme_names = tuple(theme_files)

@@ -27,6 +27,7 @@ class EngineClientProtocol(Protocol):
     on_changes: Callable[[wire.Changes], None] | None
     on_console: Callable[[wire.ConsoleData], None] | None
     on_logs: Callable[[wire.LogLines], None] | None
+    on_not_stored: Callable[[str], None] | None
     on_lost: Callable[[str], None] | None
     dismissed: bool
 

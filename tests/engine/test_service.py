@@ -238,6 +238,7 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
         wire.Reload(),
         wire.RefreshInventory(),
         wire.AcknowledgeLoss(),
+        wire.AwaitStored(),
         wire.StopEngine(),
     ]
     assert {type(body) for body in bodies} == set(get_args(wire.RequestBody))

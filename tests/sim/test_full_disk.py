@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
-import resource
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -22,7 +20,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.words import OperationState, StepResult
 from tests.support.operator import Operator, node_of, step_of, told
-from tests.support.site import Site, site, wait_for
+from tests.support.site import Site, full_disk, site, wait_for
 
 
 @pytest.fixture(scope="module")
@@ -35,19 +33,6 @@ def rack() -> Iterator[Site]:
 @pytest.fixture
 def operator(rack: Site) -> Operator:
     return Operator(rack)
-
-
-@contextlib.contextmanager
-def full_disk(rack: Site, most: int = 0) -> Iterator[None]:
-    """The engine can write no file beyond `most` bytes, whoever runs it."""
-    pid = rack.engine_pid()
-    assert pid is not None
-    before = resource.prlimit(pid, resource.RLIMIT_FSIZE)
-    resource.prlimit(pid, resource.RLIMIT_FSIZE, (most, before[1]))
-    try:
-        yield
-    finally:
-        resource.prlimit(pid, resource.RLIMIT_FSIZE, before)
 
 
 def planned(operator: Operator, order: Order, node: str) -> NodePlan:

@@ -11,6 +11,7 @@ import contextlib
 import json
 import os
 import re
+import resource
 import select
 import signal
 import subprocess
@@ -424,6 +425,20 @@ def site(*, hardware: bool = True, **options: Any) -> Iterator[Site]:
         if hardware:
             write_hardware(made.rack.rack)
         yield made
+
+
+@contextlib.contextmanager
+def full_disk(rack: Site, most: int = 0) -> Iterator[None]:
+    """The engine can write no file beyond `most` bytes, whoever runs it."""
+    pid = rack.engine_pid()
+    assert pid is not None
+    before = resource.prlimit(pid, resource.RLIMIT_FSIZE)
+    resource.prlimit(pid, resource.RLIMIT_FSIZE, (most, before[1]))
+    try:
+        yield
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            resource.prlimit(pid, resource.RLIMIT_FSIZE, before)
 
 
 def write_hardware(rack: Rack) -> None:

@@ -179,6 +179,7 @@ class FakeEngine:
         self.on_changes: Callable[[wire.Changes], None] | None = None
         self.on_console: Callable[[wire.ConsoleData], None] | None = None
         self.on_logs: Callable[[wire.LogLines], None] | None = None
+        self.on_not_stored: Callable[[str], None] | None = None
         self.on_lost: Callable[[str], None] | None = None
         self.dismissed = False
         self.closed = False

@@ -169,6 +169,13 @@ async def test_a_slow_client_is_told_and_connects_again(cockpit, monkeypatch) ->
         await ui.settle(lambda: "STALE" not in ui.text())
 
 
+async def test_change_that_is_not_stored_shows_a_warning(cockpit) -> None:
+    async with cockpit() as ui:
+        ui.world.engine.on_not_stored("This is not stored yet")
+        await ui.settle(lambda: [each.text for each in ui.context.notices] == ["This is not stored yet"])
+        assert ui.context.notices[0].severity == "warning"
+
+
 async def test_writing_ends_with_the_connection(cockpit, monkeypatch) -> None:
     monkeypatch.setattr(engine_connection, "FIRST_RECONNECT_DELAY", 3600.0)
     async with cockpit() as ui:

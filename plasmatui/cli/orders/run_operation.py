@@ -297,6 +297,8 @@ async def follow_across_restarts(
         for attempt in itertools.count(1):
             try:
                 ended = await follow_operation(watcher, record, unattended=unattended)
+                with contextlib.suppress(EngineUnreachableError):  # the result is still worth showing
+                    await watcher.client.ask(wire.AwaitStored())
                 failed = [row.node for row in ended.nodes if row.state is OperationState.FAILED]
                 return ended, await watcher.checked_next_step_advisor(failed)
             except EngineUnreachableError as lost:

@@ -74,6 +74,28 @@ _MUTATING_REQUESTS = (
 )
 """Requests that are refused to clients started with --read-only."""
 
+_CHANGES_OUTSIDE_JOURNAL = (
+    wire.KeepPlan,
+    wire.DropPlan,
+    wire.ConsolePen,
+    wire.ConsoleWrite,
+    wire.ConsoleBreak,
+    wire.ConsoleReopen,
+    wire.StopEngine,
+    wire.Reload,
+    wire.AcknowledgeLoss,
+    wire.ActivateImage,
+    wire.RollBackImage,
+    wire.SilenceParts,
+    wire.CheckReplication,
+    wire.AskShell,
+    wire.ShellEnded,
+    wire.RunCommand,
+    wire.CommandInput,
+)
+"""Mutating requests that act on a machine, write a file of their own or promise nothing lasting. The reply to every
+other one waits for the journal."""
+
 _MAY_SHOW_SECRETS = (wire.ConsolePen, wire.AskShell, wire.RunCommand, wire.StartOrder, wire.PutNote)
 """Requests that may expose a password which was created after the inventory was read. Before such a request is handled,
 new secrets are registered for masking."""
@@ -196,6 +218,7 @@ class RequestHandler:
             wire.Reload: self._reload_inventory,
             wire.RefreshInventory: self._reload_inventory_if_changed,
             wire.AcknowledgeLoss: self._acknowledge_lost_journal,
+            wire.AwaitStored: self._answer_done,
             wire.Here: self._set_client_view,
             wire.RunCommand: commands.run,
             wire.CommandInput: commands.forward_input,
@@ -225,6 +248,11 @@ class RequestHandler:
         return await self._trace_requests.run_attributed_to_client(
             session, body, self._handlers[type(body)](session, number, body)
         )
+
+    async def warn_unless_stored(self, body: wire.RequestBody) -> str:
+        """Implements `session.Handler`."""
+        reason = await self._journal.why_not_stored() if _reply_implies_stored(body) else ""
+        return reason and f"This is not stored yet, and a restart of the engine would lose it: {reason}"
 
     def _check_role(self, session: Session, body: wire.RequestBody) -> None:
         needed = role_of_request(body)
@@ -368,6 +396,9 @@ class RequestHandler:
             self._store.audit(session.id.user, "", "acknowledge the lost journal", "done", origin=session.id.origin)
         return wire.Done((notice,) if notice else ())
 
+    async def _answer_done(self, _: Session, __: int, ___: wire.AwaitStored) -> wire.ReplyBody:
+        return wire.Done()
+
     async def _set_client_view(self, session: Session, _: int, body: wire.Here) -> wire.ReplyBody:
         session.current_view = clean_line(body.place, 64)
         self._engine_control.on_clients_changed()
@@ -386,6 +417,14 @@ def describe_request(body: wire.RequestBody) -> str:
         return f"start {command_name_of(body.order)}{override}{' --break-lock' if body.break_lock else ''}"
     number = getattr(body, "number", 0)
     return f"{word} {number}" if number else word
+
+
+def _reply_implies_stored(body: wire.RequestBody) -> bool:
+    if isinstance(body, wire.StartOrder | wire.RetryOperation) and body.attached:
+        return False  # the client follows the operation, and sends `AwaitStored` at its end
+    if isinstance(body, wire.AwaitStored):
+        return True
+    return isinstance(body, _MUTATING_REQUESTS) and not isinstance(body, _CHANGES_OUTSIDE_JOURNAL)
 
 
 def _clamp_line_limit(limit: int) -> int:

@@ -36,6 +36,9 @@ class Handler(Protocol):
     async def answer(self, session: Session, number: int, body: wire.RequestBody) -> wire.ReplyBody:
         """Answer a request. Raises `ProblemError` or `BmcError` to send an error instead."""
 
+    async def warn_unless_stored(self, body: wire.RequestBody) -> str:
+        """Wait until the change of an answered request is stored. Return a warning if it is not, else ""."""
+
     def on_disconnect(self, session: Session) -> None:
         """Release everything that a disconnected client held."""
 
@@ -187,8 +190,10 @@ class Session:
     async def _serve_request(self, request: wire.Request) -> None:
         body: wire.ReplyBody | None = None
         problem: wire.Problem | None = None
+        not_stored = ""
         try:
             body = await self._handler.answer(self, request.id, request.body)
+            not_stored = await self._handler.warn_unless_stored(request.body)
         except ProblemError as error:
             problem = error.problem
         except BmcError as error:
@@ -205,7 +210,7 @@ class Session:
                     "command starts a new engine."
                 )
             problem = wire.Problem("internal", text)
-        frame = wire.encode(wire.Reply(request.id, body, problem))
+        frame = wire.encode(wire.Reply(request.id, body, problem, not_stored))
         if len(frame) > wire.MAX_ANSWER:
             text = f"the answer has more than {units.size(wire.MAX_ANSWER)}: ask for fewer nodes or operations"
             frame = wire.encode(wire.Reply(request.id, problem=wire.Problem("refused", text)))

@@ -243,11 +243,14 @@ class Store:
         self._on_event_line(line, event)
         self._events_since_snapshot += 1
         if self._events_since_snapshot >= EVENTS_BETWEEN_SNAPSHOTS:
-            self._events_since_snapshot = 0
-            services, groups = tuple(self.services.values()), self.raft_group_states
-            known = NodesKnown(tuple(self.states.values()), services=services, groups=groups)
-            self._write_to_journal_only("", known)
+            self.write_snapshot_to_journal()
         return line
+
+    def write_snapshot_to_journal(self) -> None:
+        """Write all states to the journal, so that later moments can be rebuilt without earlier events."""
+        self._events_since_snapshot = 0
+        services, groups = tuple(self.services.values()), self.raft_group_states
+        self._write_to_journal_only("", NodesKnown(tuple(self.states.values()), services=services, groups=groups))
 
     def update_operation(self, record: OperationRecord) -> OperationRecord:
         """Add an operation, or update its header and the node rows in `record`.

@@ -63,7 +63,7 @@ class CollaborationActions:
 
     def write_note(self, name: str, text: str) -> None:
         """Add a note."""
-        self._send_and_notify(wire.PutNote(name, text), f"{name}: note saved")
+        self._send_and_notify(wire.PutNote(name, text), f"{name}: note added")
 
     # Locks
 

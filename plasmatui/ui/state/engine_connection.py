@@ -39,6 +39,7 @@ class EngineLink:
         on_online: called after every (new) connection, when the store holds the snapshot.
         on_console: called with each `ConsoleData`.
         on_logs: called with each `LogLines`.
+        on_not_stored: called with the warning that a request's change is not stored.
     """
 
     def __init__(self, store: EngineStateStore, connect: EngineConnector) -> None:
@@ -46,6 +47,7 @@ class EngineLink:
         self.on_online: Callable[[], None] | None = None
         self.on_console: Callable[[wire.ConsoleData], None] | None = None
         self.on_logs: Callable[[wire.LogLines], None] | None = None
+        self.on_not_stored: Callable[[str], None] | None = None
         self._connect = connect
         self._engine: EngineClientProtocol | None = None
         self._connection_lost: asyncio.Future[str] | None = None
@@ -187,6 +189,7 @@ class EngineLink:
         engine.on_changes = self.store.apply_changes
         engine.on_console = self._forward_console_data
         engine.on_logs = self._forward_log_lines
+        engine.on_not_stored = self.on_not_stored
 
         def gone(reason: str) -> None:
             if not lost.done():
