@@ -8,11 +8,13 @@ import os
 import sys
 from collections.abc import Sequence
 
+from plasmatui.base.import_lock import serialise_imports
 from plasmatui.base.users import ensure_usable_shell, export_user_name
 
 
 def main() -> None:
     """Entry point of `plasmatui` and `python -m plasmatui`."""
+    serialise_imports()
     try:
         _dispatch()
     finally:
