@@ -12,9 +12,10 @@ import click
 
 from plasmatui.cli.completion import complete_node
 from plasmatui.cli.engine_link import engine_connection, expect_reply, run_async
-from plasmatui.cli.failure import EXIT_OK, EXIT_REFUSED, Failure, exit_code_of_problem
+from plasmatui.cli.failure import EXIT_OK, EXIT_REFUSED, EXIT_USAGE, Failure, exit_code_of_problem
 from plasmatui.cli.node_sets import NODE_SET_SEPARATOR, select_nodes
 from plasmatui.cli.output import LiveLine, print_json, print_note, print_result, sanitise
+from plasmatui.cli.parameter_types import OutputPath
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.times import parse_time_option
 from plasmatui.client.errors import EngineUnreachableError
@@ -29,7 +30,7 @@ _REPLAYABLE_FILE_RE: Final = re.compile(r"console-|\d+-")
 @click.command()
 @click.argument("words", metavar="NODE...|OP", nargs=-1, required=True, shell_complete=complete_node)
 @click.option(
-    "-o", "--output", type=click.Path(path_type=Path), required=True, metavar="DIR", help="Where to write it."
+    "-o", "--output", type=OutputPath(is_directory=True), required=True, metavar="DIR", help="Where to write it."
 )
 @click.option("--since", metavar="T", help="Only what happened since T: 90s, 10m, 2h, 14:30 or a date. Default: a day.")
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
@@ -43,11 +44,10 @@ def bundle(settings: Settings, words: tuple[str, ...], output: Path, since: str 
     so read its README.txt before you attach it to a bug report. `plasmatui replay DIR` reads it.
     """
     since_at = parse_time_option("--since", since) if since else 0.0
-    return run_async(
-        _make_and_report_bundle(
-            settings, NODE_SET_SEPARATOR.join(words), Path(os.path.expanduser(output)).absolute(), since_at, as_json
-        )
-    )
+    directory = Path(os.path.expanduser(output)).absolute()
+    if directory.is_dir() and any(directory.iterdir()):
+        raise Failure(EXIT_USAGE, f"no bundle in {directory}: the directory is not empty", "name another --output")
+    return run_async(_make_and_report_bundle(settings, NODE_SET_SEPARATOR.join(words), directory, since_at, as_json))
 
 
 def _unpack_bundle(reply: wire.BundleReply, directory: Path) -> None:

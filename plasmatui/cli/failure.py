@@ -21,6 +21,7 @@ _EXIT_CODE_BY_PROBLEM = {
     "read-only": EXIT_REFUSED,
     "role": EXIT_REFUSED,
     "locked": EXIT_REFUSED,
+    "bad-input": EXIT_USAGE,
     "unknown-node": EXIT_USAGE,
     "no-such-operation": EXIT_USAGE,
     "inventory": EXIT_USAGE,

@@ -26,8 +26,9 @@ class Problem(msgspec.Struct, frozen=True, omit_defaults=True):
     """An error that the engine reports, with an id for programs and a message for users.
 
     `id` is a finding's id, "unknown-node", "read-only", "timeout", "refused", "pen-held", "role", "locked", "busy",
-    "unsupported", "no-bmc", "no-such-operation", "no-past", "inventory", "cancelled" or "internal". `message` says what
-    happened, where, and what to do. `remedy` is its end that says what to do, if that is known separately.
+    "unsupported", "no-bmc", "no-such-operation", "no-past", "inventory", "bad-input", "cancelled" or "internal".
+    `message` says what happened, where, and what to do. `remedy` is its end that says what to do, if that is known
+    separately.
     """
 
     id: str

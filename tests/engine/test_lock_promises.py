@@ -91,9 +91,9 @@ BREAK, SILENT = wire.UnlockNodes(("n1",), break_lock=True), CoordinationError("i
         (BEN, LOCK, "locked", "anna", "ben an action on it: refused"),
         (ADMIN, BREAK, "", None, "root break the lock: done"),
         (BEN, wire.UnlockNodes(("n2",)), "", "anna", ""),
-        (ANNA, wire.LockNodes(("n1",), " "), "refused", "anna", ""),
-        (ANNA, wire.LockNodes(("n1",), "x" * 501), "refused", "anna", ""),
-        (ANNA, wire.LockNodes(("n1",), "late", until=1.0), "refused", "anna", ""),
+        (ANNA, wire.LockNodes(("n1",), " "), "bad-input", "anna", ""),
+        (ANNA, wire.LockNodes(("n1",), "x" * 501), "bad-input", "anna", ""),
+        (ANNA, wire.LockNodes(("n1",), "late", until=1.0), "bad-input", "anna", ""),
     ],
 )
 async def test_who_changes_a_lock(team, who, request_, answer, locker, audited):
@@ -186,8 +186,9 @@ async def test_only_a_broken_lock_takes_a_node_from_a_dead_engine(team, request_
 
 async def test_notes_have_limits_and_survive_a_race_with_another_host(team):
     team.puts = [False, SILENT]
-    for text in ("lost", " ", "x" * 501):
-        assert await team.ask(ANNA, wire.PutNote("n1", text)) == "refused"
+    assert await team.ask(ANNA, wire.PutNote("n1", "lost")) == "refused"
+    for text in (" ", "x" * 501):
+        assert await team.ask(ANNA, wire.PutNote("n1", text)) == "bad-input"
     assert [await team.ask(ANNA, wire.PutNote("n1", "loud")) for _ in range(21)] == [""] * 20 + ["refused"]
     assert (await team.ask(BEN, wire.PutNote("n1", "", clear=True)), team.states["n1"].notes) == ("", ())
 

@@ -539,8 +539,8 @@ async def test_a_lock_ends_by_itself_and_outlives_a_changed_lifecycle(people: Pe
         assert (await state_of(olga, "n1")).flags == ("cordoned", "locked")
         await until(lambda: people.running.engine._store.states["n1"].lock is None)
         assert (await state_of(olga, "n1")).flags == ("cordoned",)
-        assert (await refused(olga, wire.LockNodes(("n1",), "", 0.0))).id == "refused"
-        assert (await refused(olga, wire.LockNodes(("n1",), "past", 5.0))).id == "refused"
+        assert (await refused(olga, wire.LockNodes(("n1",), "", 0.0))).id == "bad-input"
+        assert (await refused(olga, wire.LockNodes(("n1",), "past", 5.0))).id == "bad-input"
 
 
 async def test_notes_and_locks_outlive_the_engine(people: People, start: Start) -> None:
@@ -548,7 +548,7 @@ async def test_notes_and_locks_outlive_the_engine(people: People, start: Start) 
         await olga.ask(wire.PutNote("n1", "fan 3 is\x1b[31m loud"))
         await olga.ask(wire.PutNote("n1", "ordered a new one"))
         await olga.ask(wire.LockNodes(("n2",), "waits for a fan"))
-        assert (await refused(olga, wire.PutNote("n1", "x" * 501))).id == "refused"
+        assert (await refused(olga, wire.PutNote("n1", "x" * 501))).id == "bad-input"
     await people.running.close()
     again = await start(inventory=people.running.engine._active_inventory.current)
     people.running = again

@@ -15,6 +15,7 @@ from plasmatui.cli.images.listing import image_check_json, image_check_lines
 from plasmatui.cli.images.progress_output import show_byte_progress, store_errors_as_failures
 from plasmatui.cli.images.signing import prepare_signing
 from plasmatui.cli.output import print_json, print_note, print_result, sanitise
+from plasmatui.cli.parameter_types import OutputPath
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.suggesting_group import SuggestingGroup
 
@@ -26,9 +27,10 @@ if TYPE_CHECKING:
 
 INSTALLER_SOURCE_VARIABLE = "PLASMATUI_INSTALLER_SOURCE"
 
-_DIRECTORY_TYPE = click.Path(path_type=Path, file_okay=False)
-_root_option = click.option(
-    "--root", type=_DIRECTORY_TYPE, metavar="DIR", help="Use this HTTP root instead of the inventory's pxe.assets."
+_ROOT_HELP = "Use this HTTP root instead of the inventory's pxe.assets."
+_root_option = click.option("--root", type=OutputPath(is_directory=True), metavar="DIR", help=_ROOT_HELP)
+_existing_root_option = click.option(
+    "--root", type=click.Path(path_type=Path, file_okay=False, exists=True), metavar="DIR", help=_ROOT_HELP
 )
 _json_option = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 
@@ -86,7 +88,9 @@ def builds_directory_of(settings: Settings) -> Path:
 
 @images.command()
 @click.argument("profiles", nargs=-1, metavar="[PROFILE]...")
-@click.option("-o", "--output", type=_DIRECTORY_TYPE, metavar="DIR", help="Where to keep builds, by profile.")
+@click.option(
+    "-o", "--output", type=OutputPath(is_directory=True), metavar="DIR", help="Where to keep builds, by profile."
+)
 @_json_option
 @click.pass_obj
 def build(settings: Settings, profiles: tuple[str, ...], output: Path | None, as_json: bool) -> int:
@@ -127,6 +131,8 @@ def fetch(settings: Settings, profiles: tuple[str, ...], source: str, root: Path
     _require_writable(settings)
     from plasmatui.cli.images.fetch import fetch_images
 
+    if source and "://" not in source and not Path(source).expanduser().is_dir():
+        raise Failure(EXIT_USAGE, sanitise(f"--from {source} is neither a URL nor a directory"))
     deployments = fetch_images(load_selected_inventory(settings), image_store_of(settings, root), profiles, source)
     if as_json:
         print_json(_deployed_json(deployments))
@@ -138,7 +144,7 @@ def fetch(settings: Settings, profiles: tuple[str, ...], source: str, root: Path
 @images.command()
 @click.argument("node", shell_complete=complete_node)
 @click.option(
-    "-o", "--output", required=True, type=click.Path(path_type=Path, dir_okay=False), metavar="FILE",
+    "-o", "--output", required=True, type=OutputPath(is_directory=False), metavar="FILE",
     help="Where to write it.",
 )  # fmt: skip
 @click.pass_obj
@@ -208,7 +214,7 @@ def list_(settings: Settings, profiles: tuple[str, ...], nodes: int | None, root
 
 @images.command()
 @click.argument("targets", nargs=-1, metavar="[DIR|VERSION]...")
-@_root_option
+@_existing_root_option
 @_json_option
 @click.pass_obj
 def verify(settings: Settings, targets: tuple[str, ...], root: Path | None, as_json: bool) -> int:
@@ -375,7 +381,7 @@ def _source_directories(settings: Settings, sources: tuple[str, ...]) -> list[Pa
 
 @images.command()
 @click.argument("version", metavar="VERSION")
-@_root_option
+@_existing_root_option
 @_json_option
 @click.pass_obj
 def activate(settings: Settings, version: str, root: Path | None, as_json: bool) -> int:
@@ -392,7 +398,7 @@ def activate(settings: Settings, version: str, root: Path | None, as_json: bool)
 
 @images.command()
 @click.argument("profile", metavar="PROFILE")
-@_root_option
+@_existing_root_option
 @_json_option
 @click.pass_obj
 def rollback(settings: Settings, profile: str, root: Path | None, as_json: bool) -> int:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from plasmatui import units
-from plasmatui.cli.failure import EXIT_FAILED, EXIT_REFUSED, Failure
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_REFUSED, EXIT_USAGE, Failure
 from plasmatui.cli.output import LiveLine
 
 if TYPE_CHECKING:
@@ -18,12 +18,14 @@ if TYPE_CHECKING:
 def store_errors_as_failures() -> Iterator[None]:
     """Turn errors of the image store into command failures."""
     from plasmatui.pxe.images.publishing import NotBootableError
-    from plasmatui.pxe.images.store import ImageStoreError
+    from plasmatui.pxe.images.store import ImageNameError, ImageStoreError
 
     try:
         yield
     except NotBootableError as error:
         raise Failure(EXIT_REFUSED, f"nothing was changed: {error}", error.hint) from None
+    except ImageNameError as error:
+        raise Failure(EXIT_USAGE, str(error), error.hint) from None
     except ImageStoreError as error:
         raise Failure(EXIT_FAILED, str(error), error.hint) from None
     except OSError as error:

@@ -18,6 +18,7 @@ from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_REFUSED, EXIT_USAGE
 from plasmatui.cli.images.serve_rpc import RpcOptions, RpcService, why_rpc_unavailable
 from plasmatui.cli.images.serve_tls import https_context
 from plasmatui.cli.output import format_table, print_json, print_note, print_result, print_verbatim, sanitise
+from plasmatui.cli.parameter_types import OutputPath
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.suggesting_group import SuggestingGroup
 
@@ -95,7 +96,7 @@ def _file_option(flag: str, default: str, help_text: str) -> Callable[[F], F]:
     help=f"Where to listen. Default: the inventory's server and port, or {DEFAULT_LISTEN_ADDRESS} with a data path.",
 )
 @_location_options
-@click.option("--log-file", type=click.Path(path_type=Path, dir_okay=False), metavar="FILE", help="Access log.")
+@click.option("--log-file", type=OutputPath(is_directory=False), metavar="FILE", help="Access log.")
 @click.option("--once", is_flag=True, help="With a data path: let installed machines boot from their disks.")
 @click.option("--web-ssl", is_flag=True, envvar="MATCHBOX_WEB_SSL", help="Serve HTTPS instead of HTTP.")
 @_file_option("--web-cert-file", "/etc/matchbox/ssl/server.crt", "The certificate for HTTPS")
@@ -366,6 +367,8 @@ def _open_boot_states(locations: ServeLocations) -> InstallStateStore:
     from plasmatui.paths import UnsafeDirectoryError, make_private
     from plasmatui.pxe.service.install_once import InstallStateStore, StateFileError
 
+    if locations.data_path is not None and not locations.data_path.is_dir():
+        raise Failure(EXIT_USAGE, f"--data-path {locations.data_path}: No such file or directory", "name a directory")
     path = _boot_states_path(locations)
     states = InstallStateStore(path)
     try:
@@ -584,8 +587,11 @@ def _macs_of_argument(locations: ServeLocations, machine: str) -> tuple[str, ...
 
 
 def _build_query(mac: str, uuid: str, labels: tuple[str, ...]) -> BootQuery:
+    from plasmatui.base.macs import parse_go_mac
     from plasmatui.pxe.service.query import make_query
 
+    if mac and parse_go_mac(mac) is None:
+        raise Failure(EXIT_USAGE, f"--mac {mac!r} is not a MAC address", "for example 52:54:00:12:34:56")
     values = {name: value for name, value in (("mac", mac), ("uuid", uuid)) if value}
     for label in labels:
         name, equals, value = label.partition("=")

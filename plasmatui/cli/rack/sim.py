@@ -13,6 +13,7 @@ import click
 
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure
 from plasmatui.cli.output import print_note, print_result
+from plasmatui.cli.parameter_types import FiniteFloatRange
 from plasmatui.cli.rack.rack import hold_rack_lock
 
 if TYPE_CHECKING:
@@ -37,7 +38,7 @@ def _list_faults(context: click.Context, _option: click.Parameter, wanted: bool)
 @click.option("--seed", type=int, default=1, show_default=True, help="The same seed gives the same machines.")
 @click.option(
     "--speed",
-    type=click.FloatRange(0.01, 1000),
+    type=FiniteFloatRange(0.01, 1000),
     metavar="X",
     default=1.0,
     show_default=True,
@@ -83,7 +84,7 @@ def _list_faults(context: click.Context, _option: click.Parameter, wanted: bool)
     "--tell", "lines", multiple=True, metavar="TEXT", help="Send a command to the rack running in DIR, and exit."
 )
 @click.option("-o", "--output", type=click.Path(path_type=Path), metavar="DIR", help="Where the inventory is written.")
-@click.option("--idle-exit", type=click.FloatRange(min=0, min_open=True), hidden=True)
+@click.option("--idle-exit", type=FiniteFloatRange(min=0, min_open=True), hidden=True)
 @click.option("--detached", is_flag=True, hidden=True)
 def sim(
     nodes: int,

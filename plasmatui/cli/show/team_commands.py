@@ -97,6 +97,8 @@ def audit(
         user=user,
         until=parse_time_option("--until", until) if until else 0.0,
     )
+    if request.until and request.until < request.since:
+        raise click.UsageError(f"--until {until} is earlier than --since {since}")
     lines = run_async(_read_audit_log(settings, node_set, request))
     if as_json:
         print_json({"lines": [msgspec.to_builtins(line) for line in lines]})

@@ -52,7 +52,7 @@ DEFAULT_PROBES_PER_SECOND = 50
 )
 @click.option(
     "--into",
-    type=click.Path(path_type=Path),
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
     metavar="FILE",
     help="Add the machines to this inventory. Only shows the change, unless you give --write.",
 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -91,6 +92,8 @@ async def _probe_dhcp_servers(settings: Settings, interface: str) -> CheckAnswer
         path = shlex.quote(str(settings.inventory_path(start_rack=False)))
         fix = f"sudo $(command -v plasmatui) -i {path} check --online --only {DHCP_SERVERS.id} --dhcp-probe {interface}"
     except OSError as error:
+        if error.errno == errno.ENODEV:
+            raise Failure(EXIT_USAGE, f"--dhcp-probe: this host has no interface {interface!r}", "ip link") from None
         state, reason, fix = CheckState.UNKNOWN, f"{interface}: {error.strerror or error}", "ip link"
     else:
         texts = [

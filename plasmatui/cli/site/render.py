@@ -10,6 +10,7 @@ import click
 
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_USAGE, Failure
 from plasmatui.cli.output import print_json, print_note, print_result, print_verbatim, sanitise
+from plasmatui.cli.parameter_types import OutputPath
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
@@ -34,7 +35,7 @@ if TYPE_CHECKING:
 @click.option(
     "--pending", metavar="SET", help="Nodes that are to be installed. They boot the installer without a menu."
 )
-@click.option("-o", "--output", type=click.Path(path_type=Path), metavar="DIR", help="Where to write the files.")
+@click.option("-o", "--output", type=OutputPath(is_directory=True), metavar="DIR", help="Where to write the files.")
 @click.option(
     "--check", "with_check", is_flag=True, help="Check the files with each server's own program, if it is installed."
 )

@@ -40,7 +40,7 @@ def to_store_filter(wanted: LogFilter, extra_pattern: str = "") -> LineFilter:
     """Convert a client's filter for the store. The pattern `extra_pattern` must match too.
 
     Raises:
-        ProblemError: "refused", a pattern is invalid.
+        ProblemError: "bad-input", a pattern is invalid.
     """
     includes = [text for text in (wanted.include, extra_pattern) if text]
     if len(includes) > 1:
@@ -59,7 +59,7 @@ def to_store_filter(wanted: LogFilter, extra_pattern: str = "") -> LineFilter:
         compile_pattern(result.include)
         compile_pattern(result.exclude)
     except PatternError as error:
-        raise ProblemError("refused", f"the pattern cannot be used: {error}") from None
+        raise ProblemError("bad-input", f"the pattern cannot be used: {error}") from None
     return result
 
 

@@ -132,7 +132,7 @@ class BootWatchRequests:
             raise ProblemError("unknown-node", "a bundle needs at least one node")
         directory = Path(body.directory)
         if not directory.is_absolute():
-            raise ProblemError("refused", f"{body.directory}: give an absolute path")
+            raise ProblemError("bad-input", f"{body.directory}: give an absolute path")
         nodes = tuple(dict.fromkeys(names))
         content = await self._evidence_collector.collect(nodes, since)
         try:

@@ -183,7 +183,7 @@ class NotesAndLocks:
             after: tuple[NodeNote, ...] = ()
         elif not text or len(text) > MAX_TEXT_CHARS:
             raise ProblemError(
-                "refused", f"a note must have 1 to {MAX_TEXT_CHARS} characters, and this one has {len(text)}"
+                "bad-input", f"a note must have 1 to {MAX_TEXT_CHARS} characters, and this one has {len(text)}"
             )
         elif len(before) >= MAX_NOTES_PER_NODE:
             raise ProblemError(
@@ -210,9 +210,9 @@ class NotesAndLocks:
         nodes = require_known_nodes(body.nodes, self._store.nodes)
         reason = clean_line(body.reason).strip()
         if not reason or len(reason) > MAX_TEXT_CHARS:
-            raise ProblemError("refused", f"give a reason of 1 to {MAX_TEXT_CHARS} characters with --reason TEXT")
+            raise ProblemError("bad-input", f"give a reason of 1 to {MAX_TEXT_CHARS} characters with --reason TEXT")
         if body.until and body.until <= time.time():
-            raise ProblemError("refused", "the end of the lock must be in the future")
+            raise ProblemError("bad-input", "the end of the lock (--until) must be in the future")
         await self.refresh_from_other_engines()
         self.refuse_if_locked(session, nodes)
         origin = session.id.origin

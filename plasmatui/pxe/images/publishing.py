@@ -35,6 +35,7 @@ from plasmatui.pxe.images.store import (
     NETBOOT_SCRIPT_FILE,
     Activation,
     FileDigest,
+    ImageNameError,
     ImageStore,
     ImageStoreError,
     Manifest,
@@ -149,8 +150,11 @@ def rollback(store: ImageStore, profile: str, now: Callable[[], float] = time.ti
     Raises:
         ImageStoreError: there is no earlier version, or as for `activate`.
     """
+    validate_profile_name(profile)
+    if all(version.profile != profile for version in store.versions()):
+        raise ImageNameError(f"there is no version of {profile} in {store.versions_directory}", "plasmatui images list")
     with _changing_store(store):
-        name = store.rollback_target(validate_profile_name(profile))
+        name = store.rollback_target(profile)
         if not name:
             raise ImageStoreError(
                 f"{profile}: no version was active before this one",

@@ -50,6 +50,10 @@ class ImageStoreError(Exception):
         self.hint = hint
 
 
+class ImageNameError(ImageStoreError):
+    """The name of a version or profile is invalid, unknown or ambiguous."""
+
+
 class FileDigest(msgspec.Struct, frozen=True):
     """A file's size in bytes, and its SHA-256 in hexadecimal."""
 
@@ -132,7 +136,7 @@ class StoredVersion:
 def validate_profile_name(text: str) -> str:
     """Check that a profile's name is valid in a path. Raises ImageStoreError."""
     if not _PROFILE_NAME_RE.fullmatch(text):
-        raise ImageStoreError(f"found the profile {text[:80]!a}, expected letters, digits, '.', '_' and '-'")
+        raise ImageNameError(f"found the profile {text[:80]!a}, expected letters, digits, '.', '_' and '-'")
     return text
 
 
@@ -198,10 +202,10 @@ class ImageStore:
         if len(found) == 1:
             return found[0]
         if found:
-            raise ImageStoreError(
+            raise ImageNameError(
                 f"{name} is a version of several profiles", f"one of: {', '.join(x.name for x in found)}"
             )
-        raise ImageStoreError(
+        raise ImageNameError(
             f"there is no version {name[:100]!a} in {self.versions_directory}", "plasmatui images list"
         )
 

@@ -121,7 +121,7 @@ def test_logs_refuse_what_they_do_not_understand(cli: Cli, engine: Served) -> No
 
 def test_a_wrong_pattern_is_told_as_the_engine_says_it(cli: Cli, engine: Served) -> None:
     outcome = cli("logs", "--grep", "(")
-    assert outcome.code == 4
+    assert outcome.code == 2
     assert "missing )" in outcome.err
 
 

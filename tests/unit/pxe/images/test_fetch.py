@@ -314,7 +314,7 @@ def test_a_bad_download_changes_nothing(site, server, capsys, change, message):
 def test_without_a_key_nothing_is_downloaded(site, capsys):
     for path in site.root.glob("key*"):
         path.unlink()
-    assert site.fetch(site.root / "absent") == 2
+    assert site.fetch(site.root) == 2
     assert "nobody could log in" in capsys.readouterr().err
 
 

@@ -216,9 +216,9 @@ def test_read_only_changes_nothing(place: Place, arguments: tuple[str, ...]) -> 
 @pytest.mark.parametrize(
     ("arguments", "code", "words"),
     [
-        (("activate", "worker.20270115T080000Z-0123abcd"), 1, "there is no version"),
-        (("rollback", "worker"), 1, "no version was active before"),
-        (("rollback", "../x"), 1, "expected letters"),
+        (("activate", "worker.20270115T080000Z-0123abcd"), 2, "there is no version"),
+        (("rollback", "worker"), 2, "there is no version of worker"),
+        (("rollback", "../x"), 2, "expected letters"),
         (("deploy", "worker"), 2, "no image in"),
         (("deploy",), 2, "nothing is built"),
         (("verify", "/nowhere/at-all"), 2, "is not a directory"),

@@ -1,0 +1,42 @@
+"""Types of parameters that refuse bad input which click's own types let through."""
+
+from __future__ import annotations
+
+import math
+import os
+from pathlib import Path
+from typing import Any
+
+import click
+
+
+class OutputPath(click.Path):
+    """A file or directory that the command writes. It must exist, or be one that this user can create.
+
+    Missing parents are created for a directory, but not for a file.
+    """
+
+    def __init__(self, *, is_directory: bool) -> None:
+        super().__init__(path_type=Path, file_okay=not is_directory, dir_okay=is_directory, readable=False)
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        path = super().convert(value, param, ctx)
+        whole = Path(os.path.expanduser(os.fsdecode(path))).absolute()
+        if os.path.exists(whole):
+            return path
+        parent = whole.parent if self.file_okay else next(each for each in whole.parents if os.path.exists(each))
+        if not os.path.isdir(parent):
+            self.fail(f"{whole} cannot be created, because {parent} is not a directory.", param, ctx)
+        if not os.access(parent, os.W_OK):
+            self.fail(f"{whole} cannot be created, because {parent} is not writable.", param, ctx)
+        return path
+
+
+class FiniteFloatRange(click.FloatRange):
+    """A range that refuses `nan` and `inf`."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        number = super().convert(value, param, ctx)
+        if not math.isfinite(number):
+            self.fail(f"{value!r} is not a finite number.", param, ctx)
+        return number
