@@ -21,6 +21,7 @@ from plasmatui.inventory.checks import HOMES
 from plasmatui.inventory.fields import Problems, Section
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load, read_text
+from plasmatui.inventory.machines import SshEntry
 from plasmatui.inventory.secrets import SecretError
 from plasmatui.inventory.sections.bmcs import BmcDefaults, GroupDefaults, read_bmc_settings
 from plasmatui.inventory.text.edit import Edit, Editor
@@ -124,14 +125,8 @@ def _new_ssh_fields(
     own_ip = node.production_ip or node.provisioning_ip if node else ""
     if own_ip and (not machine.ssh.address or machine.ssh.address == own_ip):
         fields.pop("address", None)
-    if entry := inventory.ssh_entries.get(node_name):
-        kept = {"port": entry.port or inventory.ssh.port, "user": entry.user or inventory.ssh.user}
-        kept |= {"key": entry.key or inventory.ssh.key, "jump": entry.jump or inventory.ssh.jump}
-        if differing := [f"ssh.{key} {fields[key]}" for key in kept if fields.get(key, kept[key]) != kept[key]]:
-            notes.add_question(
-                machine.place, f"{node_name}: found {', '.join(differing)}, but it has its own `ssh`: kept"
-            )
-        return {}
+    if node:
+        fields = _without_settings_of_inventory(fields, machine, node_name, inventory, notes)
     for owner, other in inventory.ssh_entries.items() if "address" in fields else ():
         is_same_way = (other.port, other.jump) == (fields.get("port"), fields.get("jump", ""))
         if is_same_way and is_same_host(other.address, str(fields["address"])):
@@ -140,6 +135,30 @@ def _new_ssh_fields(
             )
             return {key: value for key, value in fields.items() if key != "address"}
     return fields
+
+
+def _without_settings_of_inventory(
+    fields: dict[str, Value], machine: ListedMachine, node_name: str, inventory: Inventory, notes: ImportNotes
+) -> dict[str, Value]:
+    """Return the fields of `ssh` that the inventory leaves open for a node. Ask about another port or user."""
+    common, own = inventory.ssh, inventory.ssh_entries.get(node_name, SshEntry())
+    stated = {
+        "port": own.port or common.port,
+        "user": own.user or (common.user if "user" in common.given else ""),
+        "key": own.key or common.key,
+        "jump": own.jump or common.jump,
+    }
+    for key in ("port", "user"):
+        if key in fields and stated[key] and fields[key] != stated[key]:
+            notes.add_question(
+                machine.place, f"{node_name}: found ssh.{key} {fields[key]}, but the inventory has {stated[key]}: kept"
+            )
+    missing = {key: value for key, value in fields.items() if not stated.get(key)}
+    if node_name not in inventory.ssh_entries:
+        return missing
+    if unwritten := [f"ssh.{key}" for key in missing if key in stated]:
+        notes.add_question(machine.place, f"{node_name} has its own `ssh`; add {', '.join(unwritten)} there yourself")
+    return {}
 
 
 def _with_redfish_by_default(machine: ListedMachine) -> ListedMachine:

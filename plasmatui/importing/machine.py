@@ -50,7 +50,7 @@ class ListedSsh:
 
     Attributes:
         alias_of: where the user's own ssh_config leads, if the login is left to it.
-        default_user: that file's `User` for all hosts, which the engine takes only for a node without an address.
+        default_user: ssh's user for all hosts, which the engine takes only for a node without an address.
         omissions: what else the login needs, for which an inventory has no key.
     """
 

@@ -8,7 +8,7 @@ from typing import Final
 from plasmatui.importing.documents import DocumentValue, MappingValue, ScalarValue, mapping_at
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import ImportNotes
-from plasmatui.importing.title_words import concepts_in, normalise_text
+from plasmatui.importing.title_words import concepts_in, is_reference_title, normalise_text
 
 _DEFAULTS_WORDS: Final = frozenset(("default", "defaults", "global", "globals", "common", "vars"))
 _SCOPE_WORDS: Final = frozenset(("tags", "racks", "profiles", "groups"))
@@ -24,28 +24,24 @@ def with_file_defaults(
     source: SourceFile, records: Sequence[tuple[str, MappingValue]], notes: ImportNotes
 ) -> Sequence[tuple[str, MappingValue]]:
     """Return the records with each default login setting that they do not have themselves."""
-    record_ids = {id(record) for _, record in records}
     defaults: dict[_Meaning, tuple[str, ScalarValue]] = {}
-    for document in source.documents:
-        for key, item in mapping_at(document).items():
-            if not _holds_defaults(key) or id(document) in record_ids or id(item) in record_ids:
-                continue
-            for title, meaning, value in _login_settings(key, item):
-                if _SCOPE_WORDS.intersection(normalise_text(title).split()):
-                    notes.add_question(
-                        source.place_of_line(value.line), f"{title} is only for some machines, and is skipped"
-                    )
-                elif "reference" not in concepts_in(title):
-                    defaults.setdefault(meaning, (title, value))
+    names = {name for name, _ in records}
+    top = mapping_at(source.documents[0]) if len(source.documents) == 1 else MappingValue()
+    for key in (key for key in top if key not in names and _holds_defaults(key)):
+        for title, meaning, value in _login_settings(key, top[key]):
+            words = set(normalise_text(title).split())
+            if words & _SCOPE_WORDS:
+                notes.add_question(
+                    source.place_of_line(value.line), f"{title} is only for some machines, and is skipped"
+                )
+            elif not _refers_to_password(title) and all(map(_is_word_of_a_default, words)):
+                defaults.setdefault(meaning, (title, value))
     if not defaults:
         return records
     own_settings = [list(_login_settings("", record)) for _, record in records]
     # A default goes into the column that other machines have for it.
     titles = {
-        meaning: title
-        for settings in own_settings
-        for title, meaning, _ in settings
-        if "reference" not in concepts_in(title)
+        meaning: title for settings in own_settings for title, meaning, _ in settings if not _refers_to_password(title)
     }
     completed = []
     for (name, record), settings in zip(records, own_settings, strict=True):
@@ -56,6 +52,17 @@ def with_file_defaults(
             copy[titles.get(meaning, title)] = value
         completed.append((name, copy))
     return completed
+
+
+def _is_word_of_a_default(word: str) -> bool:
+    """Any other word in a path of keys may be the name of one machine."""
+    return word in (*_DEFAULTS_WORDS, "name", "private", "path", "file") or bool(
+        concepts_in(word) & (_SUBJECTS | _SETTINGS)
+    )
+
+
+def _refers_to_password(title: str) -> bool:
+    return "password" in concepts_in(title) and is_reference_title(title)
 
 
 def _holds_defaults(key: str) -> bool:

@@ -413,11 +413,23 @@ def _named_records_in(item: MappingValue | ListValue) -> list[tuple[str, Mapping
         found = [(machine_name_in(value) or _nested_host_name(value) or _name_in_id(value), value) for value in records]
         for single in (each for each in item if isinstance(each, MappingValue) and len(each) == 1):  # - node01: {...}
             found += [(key, value) for key, value in single.items() if isinstance(value, MappingValue)]
+    found = [(name, record) for name, record in found if not is_title(name) and not _NIC_NAME_RE.fullmatch(name)]
+    with_address = {id(record) for _, record in found if contains_address(record)}
     return [
         (name, record)
         for name, record in found
-        if not is_title(name) and not _NIC_NAME_RE.fullmatch(name) and contains_address(record)
+        if id(record) in with_address or (with_address and name and _has_full_name(record))
     ]
+
+
+def _has_full_name(record: MappingValue) -> bool:
+    """Whether a record gives a name in DNS as its address."""
+    return any(
+        values.is_full_name(text)
+        and concepts_in(title) & {"host", "ip"}
+        and concepts_in(title) <= {"host", "ip", "name", "ssh"}
+        for title, text in _flatten_scalars("", record, 0)
+    )
 
 
 _NOT_A_NAME_KEY_RE: Final = re.compile("profile|template|class|flavou?r|image|pass|secret|token", re.I)

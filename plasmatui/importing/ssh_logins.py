@@ -44,7 +44,7 @@ def parse_login(
             omissions.append(f"the SSH {what} (expected {error})")
             return ""
 
-    address = checked("address", address, lambda text: values.bmc_address(text)[0])
+    address = checked("address", address, _require_address)
     port = checked("port", port, _require_port)
     user = checked("user", user, values.label)
     key = checked("key", key, _require_key_file)
@@ -170,6 +170,13 @@ def _parse_proxy_command(command: str) -> ListedSsh:
     if os.path.basename(program) != "ssh" or not forwards or gate.omissions:
         return unsupported
     return ListedSsh(jump=format_jump_host(gate), omissions=("the jump host's own key",) if gate.key else ())
+
+
+def _require_address(text: str) -> str:
+    try:
+        return values.bmc_address(text)[0]
+    except ValueError:
+        raise ValueError("an IP address, or a host name of letters, digits, '-' and '.'") from None
 
 
 def _require_port(text: str) -> str:

@@ -62,19 +62,22 @@ WORDS_BY_CONCEPT: Final = {
         状態 상태""",
     "driver": """protocol protokoll driver power_type pm_type method protocole protocolo""",
     "port": """port""",
-    "ssh": """ssh ansible""",
-    "jump": """jump jumphost jumpbox proxyjump bastion sprungserver 跳板机 踏み台""",
-    "outdated": """old older previous prev former formerly obsolete outdated deprecated alt alte alter altes
-        bisherige bisheriges vorherige vorheriges ancien ancienne anterior antiguo antigua antigo antiga vecchio
-        vecchia precedente oud oude stary stare stara старый старое прежний 旧 舊 이전""",
-    "initial": """default factory initial original werkseinstellung 初期 默认 出厂""",
-    "reference": """env file path command cmd ref var vault""",
-    "key": """key keyfile keypath identity identityfile""",
-    "domain": """domain domane dominio domaine""",
     "place": """location standort lage place lieu emplacement ubicacion posizione localizacao locatie umisteni
         位置 設置場所 场所 расположение""",
 }
 """Words by concept."""
+
+_QUALIFIERS_BY_CONCEPT: Final = {
+    "ssh": "ssh ansible",
+    "jump": "jump jumphost jumpbox proxyjump bastion sprungserver 跳板机 踏み台",
+    "key": "key keyfile keypath identity identityfile",
+    "domain": "domain domane dominio domaine",
+    "initial": "default factory initial original werkseinstellung 初期 默认 出厂",
+    "outdated": """old older previous prev former formerly obsolete outdated deprecated alt alte alter altes
+        bisherige bisheriges vorherige vorheriges ancien ancienne anterior antiguo antigua antigo antiga vecchio
+        vecchia precedente oud oude stary stare stara старый старое прежний 旧 舊 이전""",
+}
+"""Further concepts. Their words do not make a text a title, since machines have such names, too."""
 
 IGNORED_COLUMN_TITLES: Final = """gateway gw netmask mask subnetmask netzmaske dns nameserver nameservers ntp switch
     switchport
@@ -89,7 +92,7 @@ IGNORED_COLUMN_TITLES: Final = """gateway gw netmask mask subnetmask netzmaske d
 
 FURTHER_TITLE_WORDS: Final = """baremetal inventory data results items all id no nr vlan network netz netzwerk subnet
     site
-    location standort cluster cpu ram memory disk disks lan os enabled label manufacturer vendor hersteller
+    location standort domain cluster cpu ram memory disk disks lan os enabled label manufacturer vendor hersteller
     group groups gruppe tags tag date datum 子网 サブネット 서브넷"""
 """Further words that occur in column titles."""
 
@@ -115,7 +118,7 @@ def normalise_text(text: str) -> str:
 
 @cache
 def concepts_in(title: str) -> frozenset[str]:
-    """Return the concepts in a column title or variable name: keys of `WORDS_BY_CONCEPT`, and "other"."""
+    """Return the concepts in a column title or variable name: those of the tables above, and "other"."""
     if len(title) > 80:
         return frozenset()
     text = _spellings_of(title)
@@ -123,7 +126,15 @@ def concepts_in(title: str) -> frozenset[str]:
     found = {concept for concept, pattern in patterns.items() if pattern.search(text)}
     if "host" in found and not patterns["other"].search(patterns["host"].sub("", text)):
         found.discard("other")  # a DNS name
+    if normalise_text(title).startswith("alt "):
+        found.discard("outdated")  # English for "alternative"; the German word follows its noun
     return frozenset(found)
+
+
+def is_reference_title(title: str) -> bool:
+    """Whether a title names where a value is kept, as `password file` and `passwordRef` do."""
+    last_word = normalise_text(_CAMEL_CASE_BOUNDARY_RE.sub(" ", title)).rpartition(" ")[2]
+    return last_word in ("env", "file", "path", "command", "cmd", "ref", "variable")
 
 
 def bmc_words_in(title: str) -> frozenset[str]:
@@ -157,7 +168,11 @@ def is_title(text: str) -> bool:
 def _pattern_by_concept() -> dict[str, re.Pattern[str]]:
     return {
         concept: _compile_words(words)
-        for concept, words in [*WORDS_BY_CONCEPT.items(), ("other", IGNORED_COLUMN_TITLES)]
+        for concept, words in [
+            *WORDS_BY_CONCEPT.items(),
+            *_QUALIFIERS_BY_CONCEPT.items(),
+            ("other", IGNORED_COLUMN_TITLES),
+        ]
     }
 
 

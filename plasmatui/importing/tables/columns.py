@@ -15,7 +15,7 @@ from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.tables.layout import UUID_RE, TableBlock
 from plasmatui.importing.tables.ssh_columns import SSH_ROLES, is_full_name_column, plain_login_columns, ssh_role_of
 from plasmatui.importing.tables.text_tables import SheetRow
-from plasmatui.importing.title_words import bmc_words_in, concepts_in, is_title, normalise_text
+from plasmatui.importing.title_words import bmc_words_in, concepts_in, is_reference_title, is_title, normalise_text
 
 COLUMN_ROLES: Final = (
     "name", "mac", "bmc", "ip", "provisioning_ip", "production_ip", "rack", "unit", "user", "password",
@@ -120,6 +120,13 @@ def assign_column_roles(
     for column in columns_by_role.get("ssh_address", ()):
         if column.fraction_matching(values.parse_ipv4) >= 0.5 and "ip" not in chosen:
             columns_by_role["ip"] = sorted([*columns_by_role.get("ip", ()), column], key=lambda each: each.index)
+    for column in (*columns_by_role.get("ssh_address", ()), *columns_by_role.get("domain", ())):
+        if (
+            "name" not in columns_by_role
+            and column.has_distinct_cells
+            and column.fraction_matching(values.is_host_name)
+        ):
+            columns_by_role["name"] = [column]
     _resolve_bmc_name_columns(columns_by_role, chosen, notes, place)
     # Beside BMC_IP, ADMIN_IP is the system's address. Then ADMIN_MAC is the system's, too.
     manages_system = "bmc_mac" in columns_by_role or ("management" in columns_by_role and "bmc" in columns_by_role)
@@ -208,7 +215,7 @@ def _guess_role(column: TableColumn) -> str:
     if "password" in title_concepts:
         if "ssh" in title_concepts:
             return ""
-        return "password_reference" if "reference" in title_concepts else "password"
+        return "password_reference" if is_reference_title(column.title) else "password"
     if role := ssh_role_of(column):
         return role
     if "jump" in title_concepts:
@@ -514,11 +521,16 @@ def _select_login_columns(
             columns_by_role[role] = [group[0] for group in groups]
             bmcs.add(groups[0][0].index)
             for first, second, *_ in (group for group in groups if len(group) > 1):
-                if first.cells != second.cells and "initial" not in second.title_concepts:
+                if first.cells != second.cells and _is_plain_title(second.title):
                     hint = _column_option_hint(role, repr(second.title))
                     notes.add_question(
                         place, f"{first.label} is taken, and not {second.label}; if that is wrong, {hint}"
                     )
+
+
+def _is_plain_title(title: str) -> bool:
+    """Whether a title only names a value, at most as the new or the current one."""
+    return is_title(re.sub(r"\b(?:new|current|next|neues?|aktuelles?)\b", "", normalise_text(title)))
 
 
 def _follows(column: TableColumn, indexes: Collection[int], skipped: Collection[int]) -> bool:
@@ -531,10 +543,12 @@ def _follows(column: TableColumn, indexes: Collection[int], skipped: Collection[
 def _group_by_vendor(logins: Sequence[TableColumn]) -> list[list[TableColumn]]:
     """Return the columns for each name of a BMC, such as iLO or iDRAC. "Admin" beside them is the system's login.
 
-    A factory setting comes last.
+    A factory setting comes last, after remarks such as "BMC password changed".
     """
     by_vendor: dict[frozenset[str], list[TableColumn]] = {}
-    for column in sorted(logins, key=lambda column: "initial" in column.title_concepts):
+    for column in sorted(
+        logins, key=lambda column: ("initial" in column.title_concepts, not _is_plain_title(column.title))
+    ):
         if "bmc" in column.title_concepts:
             by_vendor.setdefault(bmc_words_in(column.title), []).append(column)
     return list(by_vendor.values())

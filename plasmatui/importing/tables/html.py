@@ -157,8 +157,8 @@ class _HtmlTableReader(HTMLParser):
 
 
 def _as_shown(cell: str) -> str:
-    """Return a cell whose written text is what a browser shows: of several blanks, only those that do not break."""
-    return tidied(str(cell), re.sub(r"[ \t\r\n]+", " ", as_written(cell)).strip(" ").replace("\xa0", " "))
+    """Return a cell whose written text has no blanks that only lay out the page's source."""
+    return tidied(str(cell), re.sub(r"[ \t]*\n\s*", " ", as_written(cell)).strip(" \t").replace("\xa0", " "))
 
 
 def _parse_span(attributes: HtmlAttributes, name: str) -> int:

@@ -14,7 +14,7 @@ from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine, L
 from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.ranges import expand_addresses, expand_if_range, expand_machine_range
 from plasmatui.importing.tables.bmc_logins import USER_AND_PASSWORD_RE, split_login, why_password_is_doubtful
-from plasmatui.importing.tables.cell_text import SPREADSHEET_DATE_RE
+from plasmatui.importing.tables.cell_text import SPREADSHEET_DATE_RE, number_as_text
 from plasmatui.importing.tables.columns import ColumnsByRole, TableColumn, assign_column_roles, describe_column_roles
 from plasmatui.importing.tables.layout import TableBlock, find_table_blocks, rack_of_heading_row
 from plasmatui.importing.tables.ssh_columns import SSH_ROLES, parse_login_cells
@@ -174,7 +174,7 @@ def _qualify_titles_by_sheet(name: str, titles: Sequence[str]) -> Sequence[str]:
     if "bmc" not in concepts_in(name) or any("bmc" in concepts_in(title) for title in titles):
         return titles
     bare = ({"ip"}, {"mac"}, {"mac", "ip"}, {"user"}, {"user", "name"}, {"password"})
-    return [f"BMC {title}" if concepts_in(title) in bare else title for title in titles]
+    return [f"BMC {title}" if concepts_in(title) - {"initial", "outdated"} in bare else title for title in titles]
 
 
 def _report_ignored_addresses(columns: Sequence[TableColumn], notes: ImportNotes, origin: str) -> None:
@@ -430,7 +430,7 @@ def _bmc_settings_of_row(table: _Table, row: SheetRow) -> ListedBmc:
     login = ListedBmc(
         driver=values.parse_driver(table.cell(row, "driver")),
         username=user,
-        port=values.parse_port(table.cell(row, "port")),
+        port=values.parse_port(number_as_text(table.cell(row, "port"))),
     )
     return values.with_password(login, password)
 
@@ -463,8 +463,16 @@ def _machine_of_row(table: _Table, row: SheetRow, heading_rack: str) -> ListedMa
 
 def _full_name_of_row(table: _Table, row: SheetRow, name: str) -> str:
     """Return the machine's name in DNS: from a column of such names, or with the domain from its column."""
-    if full_name := next(filter(values.is_full_name, table.cells(row, "full_name")), ""):
-        return full_name
+    for column in table.columns_by_role.get("full_name", ()):
+        cell = row.cells[column.index] if column.index < len(row.cells) else ""
+        # "Host" may also be the machine on which this one runs.
+        is_own = (
+            cell.lower().startswith(f"{name.lower()}.")
+            or "ip" in column.title_concepts
+            or "fqdn" in column.title.lower()
+        )
+        if is_own and values.is_full_name(cell) and column.index not in row.struck_through_columns:
+            return cell
     domain = table.cell(row, "domain")
     if not domain or "." in name:
         return ""

@@ -9,13 +9,15 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.importing import values
 from plasmatui.importing.machine import ListedSsh
 from plasmatui.importing.ssh_logins import combine_logins, parse_destination, parse_login
-from plasmatui.importing.title_words import concepts_in
+from plasmatui.importing.tables.cell_text import number_as_text
 
 if TYPE_CHECKING:
     from plasmatui.importing.tables.columns import TableColumn
 
 _KEY_FILE_RE: Final = re.compile(r"(?:~|\.\.?|\$HOME)?/\S*(?<!\.pub)|\S+\.pem")
 """A column of keys may also hold public keys, or the names of keys."""
+_USUAL_SSH_PORT_RE: Final = re.compile(r"[0-9]{0,3}22[0-9]{0,3}(?:\.0)?")
+SSH_ROLES: Final = ("ssh_address", "ssh_port", "ssh_user", "ssh_key", "jump", "jump_user", "jump_port")
 
 
 def ssh_role_of(column: TableColumn) -> str:
@@ -55,7 +57,7 @@ def plain_login_columns(columns: Sequence[TableColumn], *, has_ssh_column: bool)
         next((each for each in columns if each.cells and each.title_concepts - {"name"} == {concept}), None)
         for concept in ("user", "port")
     )
-    if port is not None and port.fraction_matching(lambda cell: re.fullmatch("22|[0-9]{3,5}", cell)) < 1:
+    if port is not None and port.fraction_matching(_USUAL_SSH_PORT_RE.fullmatch) < 0.75:
         port = None
     if not has_ssh_column and not (user and port):
         return {}
@@ -70,7 +72,7 @@ def parse_login_cells(cell_by_role: Mapping[str, str]) -> ListedSsh:
     if jump and cell_by_role["jump_port"] and ":" not in jump:
         jump = f"{jump}:{cell_by_role['jump_port']}"
     login = parse_login(
-        port=cell_by_role["ssh_port"],
+        port=number_as_text(cell_by_role["ssh_port"]),
         user=cell_by_role["ssh_user"],
         key=key if _KEY_FILE_RE.fullmatch(key) else "",
         jump=jump,
@@ -78,11 +80,8 @@ def parse_login_cells(cell_by_role: Mapping[str, str]) -> ListedSsh:
     return combine_logins(login, parse_destination(cell_by_role["ssh_address"]))
 
 
-SSH_ROLES: Final = ("ssh_address", "ssh_port", "ssh_user", "ssh_key", "jump", "jump_user", "jump_port")
-
-
 def is_full_name_column(column: TableColumn) -> bool:
     """Whether a column holds the machines' names in DNS, as "FQDN" or "Address" may."""
-    concepts = concepts_in(column.title)
+    concepts = column.title_concepts
     is_about_machine = bool(concepts & {"host", "ip"}) and concepts <= {"host", "ip", "name", "production"}
     return is_about_machine and column.has_distinct_cells and column.fraction_matching(values.is_full_name) > 0

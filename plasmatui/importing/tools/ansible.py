@@ -72,7 +72,13 @@ def is_ini_inventory(source: SourceFile) -> bool:
             others += "=" not in text
         else:
             host, _, rest = text.partition(" ")
-            known = values.is_host_name(host.partition(":")[0]) or "[" in host or values.parse_ipv4(host)
+            name, _ = _split_port(host)
+            known = (
+                values.is_host_name(host.partition(":")[0])
+                or "[" in host
+                or values.is_ip_address(name)
+                or values.parse_ipv4(name)
+            )
             plain = bool(known) and (
                 not rest.strip() or rest.strip()[0] in "#;" or _ASSIGNMENT_RE.match(rest.strip()) is not None
             )
@@ -120,7 +126,9 @@ def _add_host(group: _AnsibleGroup, text: str, number: int, source: SourceFile, 
 
 
 def _unquote_python_string(text: str) -> str:
-    """Remove Python quotes around a value."""
+    """Remove Python quotes around a value, and a comment behind a number. Any other text keeps its `#`."""
+    if number := re.fullmatch(r"([1-9][0-9]*)\s+#.*", text):
+        return number[1]
     if text[:1] in ("'", '"') and len(text) < 10_000:
         try:
             return str(ast.literal_eval(text))

@@ -130,6 +130,8 @@ def read_ssh_config(source: SourceFile, notes: ImportNotes) -> Iterator[ListedMa
         can_refer = own != HostSettings() and parse_login(address=host).address  # `ssh.address` cannot hold a `_`
         if can_refer and (is_own_file or _agrees_with(config.options_for(host), host, own)):
             login = _reference_to_alias(host, own, own_defaults)
+        elif local_user() != "root":
+            login = replace(login, default_user=parse_login(user=local_user()).user)
         yield ListedMachine(host, place, ip=ip, ssh=login, proves_existence=False)
 
 
@@ -180,7 +182,7 @@ def _agrees_with(options: dict[str, tuple[str, str]], host: str, own: HostSettin
 
 def _reference_to_alias(host: str, own: HostSettings, defaults: HostSettings) -> ListedSsh:
     """Return a login that leaves the settings to ssh."""
-    is_user_for_all = own.user == defaults.user != local_user()
+    is_user_for_all = own.user == defaults.user != "root"
     endpoint = SshEndpoint(own.hostname or host, own.port or DEFAULT_SSH_PORT, own.proxy_jump or own.proxy_command)
     return replace(
         parse_login(address=host),

@@ -144,7 +144,7 @@ def test_password_arrives_byte_for_byte(form: str, tmp_path: Path) -> None:
         ('name ; bmc       ; password\nn1   ; 192.0.2.1 ; "Fig "\n', "Fig "),
         ("name,bmc,password\nn1,192.0.2.1,Fig \n", "Fig "),
         ("| name | bmc | password |\n|---|---|---|\n| n1 | 192.0.2.1 |  Fig   |\n", "Fig"),
-        ("<table><tr><td>name<td>bmc<td>password<tr><td>n1<td>192.0.2.1<td>\n a\n  b&nbsp; c </table>", "a b  c"),
+        ("<table><tr><td>name<td>bmc<td>password<tr><td>n1<td>192.0.2.1<td>\n a\n  b&nbsp; c  d </table>", "a b  c  d"),
     ],
 )
 def test_padding_and_marks_of_a_table_are_no_part_of_a_password(text: str, password: str, tmp_path: Path) -> None:

@@ -8,9 +8,12 @@ import pytest
 import yaml
 
 from plasmatui.cli.main import run
+from plasmatui.cli.setup.machines import _import_machines
 from plasmatui.importing import own_ssh_config
 from plasmatui.importing.machine import ListedSsh
 from plasmatui.importing.ssh_logins import parse_ssh_arguments
+from plasmatui.importing.tools import ssh_config
+from plasmatui.importing.write import ssh_fields
 from plasmatui.inventory.loader import load
 
 
@@ -19,6 +22,7 @@ def imported(tmp_path, monkeypatch, capsys):
     """Returns the exit code, the nodes and the notes for these files."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(own_ssh_config, "local_user", lambda: "ann")
+    monkeypatch.setattr(ssh_config, "local_user", lambda: "ann")
 
     def run_import(*texts):
         for number, text in enumerate(texts):
@@ -63,6 +67,14 @@ LOGINS = {
             }
         },
     ),
+    "Ansible: a comment behind a port": (
+        "[all]\nw1\n[all:vars]\nansible_port=2222  # since May\n",
+        {"w1": {"ssh": {"port": 2222}}},
+    ),
+    "Ansible: an address with a port": (
+        "[all]\n192.0.2.1:2222\n",
+        {"ip-192-0-2-1": {"provisioning_ip": "192.0.2.1", "ssh": {"port": 2222}}},
+    ),
     "Ansible: forwarded ports of one address": (
         "[web]\nw1 ansible_host=192.0.2.1 ansible_port=2201\nw2 ansible_host=192.0.2.1 ansible_port=2202\n",
         {f"w{each}": {"ssh": {"address": "192.0.2.1", "port": 2200 + each}} for each in (1, 2)},
@@ -83,7 +95,7 @@ LOGINS = {
     ),
     "ssh_config: two names of one machine": (
         "Host web1\n HostName web1.example.org\nHost www\n HostName WEB1.example.org\n Port 22\n",
-        WEB,
+        {"web1": {"ssh": {"address": "web1.example.org", "user": "ann"}}},
     ),
     "known_hosts": (
         "[web1.example.org]:2222 ssh-ed25519 AAAAC3\n[db1]:2222 ssh-ed25519 AAAAC3\ndb1 ssh-ed25519 AAAAC3\n",
@@ -108,6 +120,24 @@ LOGINS = {
     "a table with an owner and a switch port": (
         "Name,IP,User,Port\nn1,192.0.2.1,Ann,17\n",
         {"n1": {"provisioning_ip": "192.0.2.1"}},
+    ),
+    "a table with the port of IPMI": (
+        "Name,IP,User,Port\nn1,192.0.2.1,ADMIN,623\n",
+        {"n1": {"provisioning_ip": "192.0.2.1"}},
+    ),
+    "a table that pandas has saved": ("SSH host,SSH port\nweb1.example.org,22.0\n", WEB),
+    "records with and without an IP address": (
+        "bastion: {address: 192.0.2.1}\nweb1: {address: web1.example.org}\nmail: {relay: mx.example.org}\n",
+        {"bastion": {"provisioning_ip": "192.0.2.1"}} | WEB,
+    ),
+    "a table with the host that a machine runs on": ("Hostname,Host\nn1,esx1.example.org\n", {"n1": {}}),
+    "records with a default, beside the settings of one machine": (
+        "ssh: {port: 2222, n1: {user: ann}}\nhosts:\n- {name: n2, ip: 192.0.2.2}\n",
+        {"n2": {"provisioning_ip": "192.0.2.2", "ssh": {"port": 2222}}},
+    ),
+    "records in documents of their own": (
+        "name: n1\nip: 192.0.2.1\nssh_user: ops\n---\nname: n2\nip: 192.0.2.2\n",
+        {"n1": {"provisioning_ip": "192.0.2.1", "ssh": {"user": "ops"}}, "n2": {"provisioning_ip": "192.0.2.2"}},
     ),
     "records": (
         "hosts:\n- hostname: n1\n  ssh: {address: 192.0.2.1, user: ops, keyPath: ~/key}\n",
@@ -177,7 +207,15 @@ def test_into_leaves_the_address_and_the_login_of_a_node(tmp_path, monkeypatch, 
     monkeypatch.chdir(tmp_path)
     nodes = "  n1: {production_ip: 192.0.2.1}\n  n2: {ssh: {user: ops}}\n"
     Path("site.yaml").write_text(f"version: 1\ncluster: {{name: c}}\nssh: {{port: 2222}}\nnodes:\n{nodes}")
-    Path("list").write_text("Name,SSH user,SSH port\nn1.example.org,,\nn2,ann,\nn3.example.org,,22\n")
+    Path("list").write_text("Name,SSH user,SSH port\nn1.example.org,,22\nn2,ann,\nn3.example.org,,22\n")
     assert run(["import", "list", "--into", "site.yaml", "--write"]) == 3
-    assert "n2: found ssh.user ann" in capsys.readouterr().err
+    notes = capsys.readouterr().err
+    assert "n1: found ssh.port 22, but the inventory has 2222: kept" in notes
+    assert "n2: found ssh.user ann" in notes
     assert Path("site.yaml").read_text().endswith(f"{nodes}  n3: {{ssh: {{address: n3.example.org, port: 22}}}}\n")
+
+
+def test_setup_keeps_no_old_login_of_a_machine_that_it_will_install(tmp_path):
+    (tmp_path / "list").write_text("Name,MAC,SSH port\nn1.example.org,02:00:00:00:00:01,2222\nn2.example.org,,2222\n")
+    machines = _import_machines(str(tmp_path / "list")).machines
+    assert list(map(ssh_fields, machines)) == [{}, {"address": "n2.example.org", "port": 2222}]
