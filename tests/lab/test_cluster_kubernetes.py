@@ -178,6 +178,15 @@ def test_a_pod_that_crashes_or_has_two_budgets_is_named_with_them(kube, plasmatu
     assert "more than one PodDisruptionBudget" in kube.rack.run(evict, stdin=eviction).err
 
 
+def test_a_budget_that_kubernetes_cannot_compute_gives_its_reason(kube, plasmatui):
+    kube.pod("batch", "n1", "Job")
+    kube.create(BUDGETS, {"metadata": {"name": "batch"}, "spec": {"maxUnavailable": 1, "selector": {}}})
+    until(lambda: "SyncFailed" in kube.rack.must("kubectl get pdb batch -o json"), "the controller to give up")
+    until(lambda: "Running" in kube.rack.must("kubectl get pod batch"), "the pod")
+
+    assert "budget default/batch (Kubernetes cannot compute it: " in plasmatui.ok("drain n1 --plan")
+
+
 def test_a_rolling_reboot_keeps_the_budget_and_a_foreign_cordon(kube, plasmatui):
     kube.app("db", 3, available=2)
     kube.rack.must("kubectl cordon n2")
