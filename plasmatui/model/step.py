@@ -56,6 +56,27 @@ _DISRUPTIVE_EFFECTS = frozenset(
 )
 
 
+class Fact(StrEnum):
+    """What a step leaves, and a later one may need. The runner reads it again, since a record does not prove it."""
+
+    EMPTY = "empty"
+    """A workload has no work on the node, and gives it none."""
+    STOPPED = "stopped"
+    RUNNING = "running"
+    """A service is stopped, or runs."""
+    NO_MEMBER = "no-member"
+    """A raft group does not list the node."""
+    OFF = "off"
+    IN_INSTALLER = "in-installer"
+    NEW_SYSTEM = "new-system"
+    """The node has the system that the operation gave it."""
+    FRESH = "fresh"
+    """A reading or a preparation, such as a boot override, that holds until the next pause. Its step is then run
+    again, unless a step that needs it has begun."""
+    LASTING = "lasting"
+    """A result that outlives every pause, such as a wipe, or the health from before the drain."""
+
+
 class Phase(StrEnum):
     """A part of an operation as people name it. The value is stored, and the label is shown."""
 
@@ -112,6 +133,10 @@ class Step(msgspec.Struct, frozen=True):
         repeatable: after an interruption it may simply be run again.
         guarded: False if it disturbs only what is out of service anyway.
         case: None for a step of every run.
+        needs: what earlier steps must still leave when it begins. Every disruptive step declares that. It always
+            needs the confirmed machine, and the guard's permission if it is `guarded`.
+        leaves: every step that changes something or saves a value declares that.
+        superseded_by: ids of later steps. Once one of them has begun, this step is history, and does not run.
     """
 
     id: str
@@ -134,8 +159,15 @@ class Step(msgspec.Struct, frozen=True):
     """Seconds that it takes on purpose, as when a canary is watched."""
     retries: int = 0
     """How often it is tried again after a fault that may pass. Only a harmless step may declare that."""
+    needs: tuple[Fact, ...] | None = None
+    leaves: Fact | None = None
+    superseded_by: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
+        if self.effect.disturbs and self.needs is None:
+            raise ValueError(f"the step {self.id} is disruptive, so it must declare what it `needs`")
+        if self.effect.changes and self.leaves is None:
+            raise ValueError(f"the step {self.id} changes something, so it must declare what it `leaves`")
         if self.retries and self.effect not in (Effect.LOOKS, Effect.HARMLESS):
             raise ValueError(f"the step {self.id} is not harmless, so it cannot be tried again")
         if self.effect is not Effect.LOOKS:

@@ -12,7 +12,7 @@ from plasmatui.inventory import placeholders
 from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.operation import NodePlan, Order
 from plasmatui.model.orders.own import OwnOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.nix.output_lines import OutputLineSplitter, display_line
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeFailedError
@@ -42,7 +42,18 @@ def _command_step(id_: str, text: str, own: OwnCommand, node: str, site: SiteAcc
     command = clean_line(private.format_private_command(command_argv(own, node, site.inventory())))
     effect = Effect.INTERRUPTS if disruptive else Effect.HARMLESS
     proof = "it exits with status 0"
-    return Step(id_, text, command, own.limit, proof=proof, delayed=disruptive, effect=effect, phase=Phase.RUN)
+    return Step(
+        id_,
+        text,
+        command,
+        own.limit,
+        proof=proof,
+        delayed=disruptive,
+        effect=effect,
+        phase=Phase.RUN,
+        needs=(),
+        leaves=Fact.LASTING,
+    )
 
 
 def command_argv(own: OwnCommand, node: str, inventory: Inventory) -> tuple[str, ...]:
@@ -82,6 +93,7 @@ async def complete_plans(
     needs_bmc=False,
     complete_plans=complete_plans,
     confirmation_level=lambda order: 2 if order.disruptive else 1,
+    promises=(),
 )
 async def run_action(work: NodeWork, order: OwnOrder) -> None:
     """Run the command for the node."""

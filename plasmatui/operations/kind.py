@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, Protocol, TypeVar
 
 from plasmatui.model.operation import NodePlan, Order
-from plasmatui.model.step import Step, with_phases
+from plasmatui.model.step import Fact, Step, with_phases
 from plasmatui.operations.runner.interfaces import GuardJudgement, RaftAbsence
 
 if TYPE_CHECKING:
@@ -39,6 +39,8 @@ class OperationKind:
     Attributes:
         run_node: runs one node's part, given its `NodeWork` and the order.
         steps: returns the steps for one node, without contacting anything.
+        promises: what its steps must still leave when it reports "done". Empty if its last step reads its result.
+        is_repair: it must work on a sick node, so a need that cannot be read never holds it.
         confirmation_level: returns the confirmation level; None: all operations of this kind have the same.
         needs_bmc: the operation is useless on a node whose BMC does not answer. With `powers_on`, it always needs a
             BMC.
@@ -71,6 +73,8 @@ class OperationKind:
 
     run_node: Callable[[Any, Any], Awaitable[None]]
     steps: Callable[[Any, str, SiteAccess], tuple[Step, ...]]
+    promises: tuple[Fact, ...] = field(kw_only=True)
+    is_repair: bool = field(default=False, kw_only=True)
     confirmation_level: Callable[[Any], int] | None = None
     needs_bmc: bool = True
     powers_on: bool = False

@@ -253,6 +253,10 @@ class CephWorkload:
             await self._runner.run_for_output(*_CEPH_ARGV, "osd", "set-group", "noout", name)
         return (f"{self.name}: set noout",) * bool(names)
 
+    async def why_not_drained(self, node: str) -> str:
+        is_held_in = all(flag.is_set for flag in (await self._read_host(node)).noout_flags)
+        return "" if is_held_in else f"its noout in {self.name} was unset"
+
     async def uncordon(self, node: str) -> tuple[str, ...]:
         host = await self._read_host(node)
         for flag in (each for each in host.noout_flags if each.is_marked_as_ours or not each.is_set):

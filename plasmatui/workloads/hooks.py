@@ -11,7 +11,7 @@ from typing import Final
 from plasmatui.inventory import placeholders
 from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.text import clean_line
 from plasmatui.trace import private
 from plasmatui.workloads.workload import WorkloadBlocker, WorkloadError
@@ -70,6 +70,9 @@ class HookWorkload:
         await self._run_hook(self._step_id_of("drain"), self._hooks["drain"])
         return ()
 
+    async def why_not_drained(self, node: str) -> str:
+        return ""
+
     async def uncordon(self, node: str) -> tuple[str, ...]:
         self._require_placeholder_values("undrain", node)
         await self._run_hook(self._step_id_of("undrain"), self._hooks["undrain"])
@@ -95,6 +98,8 @@ class HookWorkload:
             effect=Effect.MOVES_WORK if is_drain else Effect.HARMLESS,
             phase=Phase.DRAIN if is_drain else Phase.UNDRAIN,
             repeatable=True,  # a hook that still runs is attached to
+            needs=(),
+            leaves=Fact.LASTING,
         )
 
     def _require_placeholder_values(self, hook: str, node: str) -> None:

@@ -31,6 +31,7 @@ class KubernetesCondition(_ApiObject, frozen=True):
 
 class OwnerReference(_ApiObject, frozen=True):
     kind: str
+    name: str = ""
     controller: bool = False
 
 
@@ -122,8 +123,15 @@ class Volume(_ApiObject, frozen=True):
     empty_dir: msgspec.Raw = _EMPTY_RAW_JSON
 
 
+class Toleration(_ApiObject, frozen=True):
+    key: str = ""
+    operator: str = ""
+    effect: str = ""
+
+
 class PodSpec(_ApiObject, frozen=True):
     node_name: str = ""
+    tolerations: tuple[Toleration, ...] = ()
     volumes: tuple[Volume, ...] = ()
 
 
@@ -150,6 +158,21 @@ class Pod(_ApiObject, frozen=True):
     def controller_kind(self) -> str:
         """The kind of its controller, "" for none. That of a static pod is "Node"."""
         return next((owner.kind for owner in self.metadata.owner_references if owner.controller), "")
+
+    @property
+    def controller_key(self) -> tuple[str, str, str] | None:
+        """The namespace, kind and name of its controller, which its successor will share. None without one."""
+        owners = (owner for owner in self.metadata.owner_references if owner.controller)
+        return next(((self.metadata.namespace, owner.kind, owner.name) for owner in owners), None)
+
+    @property
+    def tolerates_cordon(self) -> bool:
+        """Whether the scheduler may put it on a cordoned node ("Taints and Tolerations" in the manual)."""
+        return any(
+            each.effect in ("", "NoSchedule")
+            and (each.key == "node.kubernetes.io/unschedulable" or (not each.key and each.operator == "Exists"))
+            for each in self.spec.tolerations
+        )
 
     @property
     def is_terminating(self) -> bool:

@@ -40,6 +40,7 @@ from plasmatui.workloads.workload import (
     UnreadableItem,
     WorkloadBlocker,
     WorkloadError,
+    describe_new_work,
     first_work_items,
     make_drain_and_undrain_steps,
     read_cached,
@@ -107,14 +108,22 @@ class EvictionState:
 
     Attributes:
         pods_to_evict: the pods that were there after the cordon. Later ones tolerate it, and would return if evicted.
+        evicted_controllers: the controllers of those pods. cordoned_by: whose cordon they were evicted under.
         refusal_by_pod: when each eviction was last refused, and the API server's reason.
     """
 
     pods_to_evict: frozenset[tuple[str, str]] | None = None
+    evicted_controllers: frozenset[tuple[str, str, str] | None] = frozenset()
+    cordoned_by: str = ""
     refusal_by_pod: dict[tuple[str, str], tuple[float, str]] = field(default_factory=dict)
 
     def select_pods_to_evict(self, pods: list[Pod]) -> list[Pod]:
         return [pod for pod in pods if self.pods_to_evict is None or pod.unique_key in self.pods_to_evict]
+
+    def has_returned(self, pod: Pod, node: KubernetesNode) -> bool:
+        """Whether a pod came in spite of the cordon, and would do so again: it tolerates it, or names its node."""
+        is_successor = pod.controller_key is not None and pod.controller_key in self.evicted_controllers
+        return pod.tolerates_cordon or (is_successor and node.cordoned_by == self.cordoned_by)
 
 
 class KubernetesWorkload:
@@ -217,6 +226,8 @@ class KubernetesWorkload:
             require_known_facts(self.members.facts_for_unreadable(node, unreadable, 0.0))
         if evictions.pods_to_evict is None:
             evictions.pods_to_evict = frozenset(pod.unique_key for pod in placed.running_on(found))
+            evictions.evicted_controllers = frozenset(pod.controller_key for pod in placed.running_on(found))
+            evictions.cordoned_by = found.cordoned_by or OUR_CORDON_NAME
         pods = self._pods_due_for_eviction(evictions.select_pods_to_evict(placed.running_on(found)), evictions)
         results = await asyncio.gather(*(self._evict(pod, evictions) for pod in pods), return_exceptions=True)
         for pod, result in zip(pods, results, strict=True):
@@ -231,6 +242,18 @@ class KubernetesWorkload:
                 if ok is True
             ),
         )
+
+    async def why_not_drained(self, node: str, evictions: EvictionState | None = None) -> str:
+        found, evictions = await self._read_node(node), evictions or EvictionState()
+        if found is None:
+            return ""
+        placed = await self._read_pods_on((found,))
+        new = (pod for pod in placed.running_on(found) if not evictions.has_returned(pod, found))
+        only_new = EvictionState(frozenset(pod.unique_key for pod in new))
+        change = describe_new_work(self._facts_of_node(node, found, placed, _Budgets(), only_new, time.time()))
+        if change:
+            evictions.pods_to_evict = None  # a repeated drain evicts what is there then
+        return change
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
         found = await self._read_node(node)
@@ -454,6 +477,9 @@ class KubernetesDrain:
 
     async def cordon(self, node: str) -> tuple[str, ...]:
         return await self._cluster.cordon(node, self._evictions)
+
+    async def why_not_drained(self, node: str) -> str:
+        return await self._cluster.why_not_drained(node, self._evictions)
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
         return await self._cluster.uncordon(node)

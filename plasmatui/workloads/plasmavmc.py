@@ -20,12 +20,12 @@ from plasmatui.cluster.vms import VM_SERVICE, MigrationStatus, Vm, VmList, VmMov
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Work
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.remote.retrying import run_with_retries
 from plasmatui.remote.units import read_unit
 from plasmatui.units import join_first_few
 from plasmatui.workloads.preview import DrainPreview
-from plasmatui.workloads.workload import WorkloadBlocker, WorkloadError, first_work_items
+from plasmatui.workloads.workload import WorkloadBlocker, WorkloadError, describe_new_work, first_work_items
 
 if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
@@ -90,6 +90,8 @@ class PlasmaVmcDrain:
             service=self.name,
             phase=Phase.DRAIN,
             repeatable=True,
+            needs=(),
+            leaves=Fact.EMPTY,
         ), None
 
     async def read_facts(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
@@ -160,6 +162,10 @@ class PlasmaVmcDrain:
         self._current_move, self._last_change_at = move, time.monotonic()
         self._progress_text = f"{move.vm.id} is migrating from {node} to {move.target_node}"
         return done
+
+    async def why_not_drained(self, node: str) -> str:
+        self._last_change_at = time.monotonic()  # a VM that no list has yet is new work, and no error
+        return describe_new_work((await self.read_facts((node,)))[node])
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
         return ()
@@ -314,6 +320,8 @@ class FiberLbWorkload:
                 effect=effect,
                 phase=phase,
                 repeatable=True,
+                needs=(),
+                leaves=Fact.EMPTY if effect is Effect.MOVES_WORK else Fact.LASTING,
             )
 
         return step("drain", Effect.MOVES_WORK, Phase.DRAIN), step("active", Effect.HARMLESS, Phase.UNDRAIN)
@@ -329,6 +337,12 @@ class FiberLbWorkload:
 
     async def cordon(self, node: str) -> tuple[str, ...]:
         return await self._set_backend_state(node, "drain")
+
+    async def why_not_drained(self, node: str) -> str:
+        """Ask every instance. One that does not answer, or does not list the node, sends it nothing."""
+        instances = self._clients.nodes_of(self.name)
+        states = await asyncio.gather(*(balancer.read_backend_state(self._clients, each, node) for each in instances))
+        return "FiberLB sends it requests again" if "active" in states else ""
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
         return await self._set_backend_state(node, "active")

@@ -27,6 +27,7 @@ from plasmatui.workloads.workload import (
     MemberListing,
     UnreadableItem,
     WorkloadBlocker,
+    describe_new_work,
     first_work_items,
     make_drain_and_undrain_steps,
     require_known_facts,
@@ -173,6 +174,9 @@ class SlurmWorkload:
             return ()
         await self._runner.run_for_output(*_drain_argv(found.name))
         return (f"{self.name}: set to DRAIN",)
+
+    async def why_not_drained(self, node: str) -> str:
+        return describe_new_work((await self.read_facts((node,)))[node])
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
         found = await self._read_node(node)

@@ -13,7 +13,7 @@ from typing import Any, Final, Generic, Protocol, TypeVar
 from plasmatui.base.hostnames import canonical_host, short_host_name
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.text import clean_line
 from plasmatui.units import join_first_few
 
@@ -96,6 +96,12 @@ class Workload(Protocol):
         """Keep new work off the node and begin to move the old, without waiting for it.
 
         Call it again until the node is empty. Returns what it did, for the log.
+        """
+
+    async def why_not_drained(self, node: str) -> str:
+        """Return what has undone the node's drain, such as "it has 1 VM again"; "" if nothing has.
+
+        Work that a drain leaves on purpose does not count.
         """
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
@@ -277,6 +283,13 @@ def require_known_facts(facts: WorkloadFacts) -> WorkloadFacts:
     return facts
 
 
+def describe_new_work(facts: WorkloadFacts) -> str:
+    """Return `Workload.why_not_drained` for a workload whose facts show both its work and its cordon."""
+    if require_known_facts(facts).count:
+        return f"it has {facts.load} again ({facts.work[0]})"
+    return f"{facts.service} may give it work again" if facts.ready and not facts.cordoned else ""
+
+
 def first_work_items(items: Sequence[str]) -> tuple[str, ...]:
     """Return the first items of work as clean text."""
     return tuple(clean_line(item, 200) for item in items[:MAX_WORK_ITEMS_SHOWN])
@@ -301,6 +314,8 @@ def make_drain_and_undrain_steps(
             service=name,
             phase=Phase.DRAIN,
             repeatable=True,
+            needs=(),
+            leaves=Fact.EMPTY,
         ),
         Step(
             f"undrain-{name}",
@@ -311,5 +326,6 @@ def make_drain_and_undrain_steps(
             service=name,
             phase=Phase.UNDRAIN,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
     )

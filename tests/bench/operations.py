@@ -14,7 +14,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.words import OperationState
 from plasmatui.nix.nixos_anywhere_progress import NixosAnywhereParser
 from plasmatui.nix.output_lines import OutputLineSplitter, display_line
@@ -94,7 +94,7 @@ async def steps(report: Report) -> None:
             await work.run_read_step(f"step-{number}", nothing)
 
     planned = tuple(Step(f"step-{number}", "a step", "a command", 30.0) for number in range(STEPS))
-    kind = OperationKind(act, lambda order, node, site: planned, lambda _: 1, needs_bmc=False)
+    kind = OperationKind(act, lambda order, node, site: planned, lambda _: 1, needs_bmc=False, promises=())
     with tempfile.TemporaryDirectory(prefix="plasmatui-bench-") as directory:
         async with _Engine(Path(directory), kind) as engine:
             walls, cpus = [], []
@@ -135,8 +135,8 @@ async def streams(report: Report) -> None:
         job = StepJob(work, "install", take, stall_timeout=60.0, left_behind="nothing")
         await work.run_change_step("install", lambda: job.start((sys.executable, "-S", "-c", script), {}))
 
-    planned = (Step("install", "install", "a command", 600.0, effect=Effect.HARMLESS),)
-    kind = OperationKind(act, lambda order, node, site: planned, lambda _: 1, needs_bmc=False)
+    planned = (Step("install", "install", "a command", 600.0, effect=Effect.HARMLESS, needs=(), leaves=Fact.LASTING),)
+    kind = OperationKind(act, lambda order, node, site: planned, lambda _: 1, needs_bmc=False, promises=())
     with tempfile.TemporaryDirectory(prefix="plasmatui-bench-") as directory:
         async with _Engine(Path(directory), kind) as engine, LagProbe() as probe:
             before, cpu = time.perf_counter(), own_cpu()

@@ -22,6 +22,7 @@ from plasmatui.inventory.secrets import Secret
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device, SelEntry
 from plasmatui.model.boot import BootTimeline
+from plasmatui.model.command import CommandError
 from plasmatui.model.event import BmcChanged, ConsoleChanged, Event, Payload, PowerSeen
 from plasmatui.model.facts import Identity
 from plasmatui.model.node import BmcState, ConsoleState
@@ -382,10 +383,12 @@ NO_JOBS = Path(tempfile.gettempdir(), "plasmatui-nowhere")
 
 def unknown_hosts(keys) -> Hosts:
     """Hosts of which ssh knows none. `keys` stands for the site's own file of host keys."""
-    return cast(
-        Hosts,
-        SimpleNamespace(host_key_file=keys, resolve_target=lambda *_: asyncio.sleep(0), knows_host_key=lambda _: False),
-    )
+
+    def system(node):
+        raise CommandError("ssh-refused", f"{node}: no host key is known")
+
+    known = {"resolve_target": lambda *_: asyncio.sleep(0), "knows_host_key": lambda _: False}
+    return cast(Hosts, SimpleNamespace(host_key_file=keys, system=system, **known))
 
 
 def make_site(inventory: Inventory, machines: BmcAccess, ledger: OperationRecorder, jobs: Path = NO_JOBS) -> SiteAccess:

@@ -10,7 +10,7 @@ import pytest
 from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.model.identity import Contradiction
 from plasmatui.model.operation import Basis, NodeRecord, OperationRecord, Pace
-from plasmatui.model.step import Effect, Step, StepRecord
+from plasmatui.model.step import Effect, Fact, Step, StepRecord
 from plasmatui.model.words import OperationState
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind
@@ -19,9 +19,9 @@ from tests.engine.conftest import until
 from tests.engine.test_survival import DONE, FAILED, ORDER, Rig, World
 
 STEPS = (
-    Step("boot", "boot", "boot", 30.0, effect=Effect.STOPS_MACHINE),
+    Step("boot", "boot", "boot", 30.0, effect=Effect.STOPS_MACHINE, needs=(), leaves=Fact.LASTING),
     Step("wait", "wait", "wait", 30.0),
-    Step("wipe", "wipe", "wipe", 30.0, effect=Effect.DESTROYS),
+    Step("wipe", "wipe", "wipe", 30.0, effect=Effect.DESTROYS, needs=(), leaves=Fact.LASTING),
 )
 
 
@@ -38,7 +38,7 @@ async def booted(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setitem(
         kind_registry.KINDS_BY_ORDER_TYPE,
         type(ORDER),
-        OperationKind(act, lambda *_: STEPS, lambda _: 3, needs_bmc=False, verb="wipe"),
+        OperationKind(act, lambda *_: STEPS, lambda _: 3, needs_bmc=False, promises=(), verb="wipe"),
     )
     rig = Rig(world)
     rig.runner.start(ORDER, ("n1", "n2"), "anna")
@@ -73,7 +73,7 @@ async def locked(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setitem(
         kind_registry.KINDS_BY_ORDER_TYPE,
         type(ORDER),
-        OperationKind(world.act, world.steps, lambda _: 3, needs_bmc=False, verb="wipe"),
+        OperationKind(world.act, world.steps, lambda _: 3, needs_bmc=False, promises=(), verb="wipe"),
     )
     rig = Rig(world)
     rig.site = replace(rig.site, describe_locks=lambda asked, _: "olga has locked it" if nodes & set(asked) else "")

@@ -247,7 +247,7 @@ async def test_a_machine_that_runs_is_asked_to_shut_down_first(rig: Rig) -> None
 async def test_decommission_keeps_the_warnings_of_its_drain(
     rig: Rig, monkeypatch: pytest.MonkeyPatch, warning: str
 ) -> None:
-    async def take_out_of_service(work: NodeWork) -> None:
+    async def take_out_of_service(work: NodeWork, **_) -> None:
         work.add_to_message(warning)
 
     monkeypatch.setattr(drain, "take_out_of_service", take_out_of_service)

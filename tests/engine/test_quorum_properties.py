@@ -34,7 +34,7 @@ from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.node import NodeState, StageState
 from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.words import Lifecycle, OperationState, Power, Stage
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind
@@ -148,7 +148,7 @@ class Rack(RuleBasedStateMachine):
         self.read = members_module.read_all_raft_groups
         members_module.read_all_raft_groups = self._read  # type: ignore[assignment]
         kind_registry.KINDS_BY_ORDER_TYPE[RollbackOrder] = OperationKind(
-            self._act, self._steps, lambda _: 2, needs_bmc=False
+            self._act, self._steps, lambda _: 2, needs_bmc=False, promises=()
         )
         self._begin_engine()
 
@@ -206,6 +206,8 @@ class Rack(RuleBasedStateMachine):
                 f"{name} {node}",
                 1e6,
                 effect=Effect.INTERRUPTS if name in ("take", "retake") else Effect.LOOKS,
+                needs=(),
+                leaves=Fact.LASTING,
             )
             for name in self._names()
         )
@@ -369,7 +371,10 @@ class RackDrained(Rack):
 
     def _steps(self, order: RollbackOrder, node: str, site: object) -> tuple[Step, ...]:
         stops = {f"stop-{group}": {"effect": Effect.STOPS_SERVICE, "service": group} for group in GROUPS}
-        return tuple(Step(name, name, f"{name} {node}", 1e6, **stops.get(name, {})) for name in self._names())
+        return tuple(
+            Step(name, name, f"{name} {node}", 1e6, needs=(), leaves=Fact.LASTING, **stops.get(name, {}))
+            for name in self._names()
+        )
 
     async def _act(self, work: NodeWork, order: RollbackOrder) -> None:
         try:

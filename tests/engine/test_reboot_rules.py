@@ -17,6 +17,7 @@ from plasmatui.operations.reboot import rolling_reboot, run_command
 from plasmatui.operations.reboot.reboot_need import RebootNeed
 from plasmatui.operations.runner import plan_assumptions
 from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.update import trial_reboot
 from plasmatui.remote import detached_command, detached_command_scripts
 from plasmatui.remote.detached_command import (
     ChildProcess,
@@ -44,7 +45,6 @@ def work(monkeypatch):
     inert = (
         "run_wait_turn_step",
         "wait_for_boot",
-        "request_reboot",
         "read_health_sample",
         "require_same_system_and_boot",
         "mark_systems",
@@ -62,8 +62,8 @@ def work(monkeypatch):
         rolling_reboot,
         read_system_facts=NIXOS,
         record_baseline_health=HealthBaseline(),
-        read_boot_id="first",
     )
+    answer(monkeypatch, trial_reboot, read_boot_id="first", request_reboot=None)
     answer(
         monkeypatch,
         rolling_reboot,
@@ -176,7 +176,7 @@ async def test_reboot_that_the_last_engine_has_begun_is_finished_although_none_i
     ("order", "id_", "stays_out"), [(PLAIN, "x", False), (RUN, "x", True), (RUN, "refused", False)]
 )
 async def test_node_stays_drained_only_after_it_was_changed(work, monkeypatch, order, id_, stays_out):
-    answer(monkeypatch, rolling_reboot, read_boot_id=NodeFailedError(id_, "no"))
+    answer(monkeypatch, trial_reboot, read_boot_id=NodeFailedError(id_, "no"))
     assert isinstance(await failure_of(rolling_reboot.reboot_in_turn(work, order)), LeftOutOfServiceError) is stays_out
 
 

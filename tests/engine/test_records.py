@@ -8,12 +8,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.operations.runner.writability_check import MIN_FREE_BYTES, why_records_unwritable
 from tests.engine.fakes import FakeBackend, make_site, rack
 from tests.engine.test_operations import Ledger
 
-WIPE = Step("disko", "Wipe", "disko", 1.0, effect=Effect.DESTROYS)
+WIPE = Step("disko", "Wipe", "disko", 1.0, effect=Effect.DESTROYS, needs=(), leaves=Fact.LASTING)
 LOOK = Step("read-power", "Read the power", "power", 1.0)
 
 

@@ -12,6 +12,7 @@ from plasmatui.model.words import Power
 from plasmatui.operations.recover import unresponsive_node
 from plasmatui.operations.recover.unresponsive_node import Liveness, LivenessReading
 from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.pauses import Pauses
 from plasmatui.operations.runner.precondition import MAX_EVIDENCE_AGE, Precondition
 from tests.support.states import BOOTED, STOPPED, node
 
@@ -83,8 +84,11 @@ async def test_shutdown_is_waited_for_if_the_button_may_have_been_pressed(monkey
 
 
 async def test_evidence_expires_with_each_wait_and_with_time_unless_it_was_renewed_for_this_step():
-    premise = Precondition(AsyncMock(return_value=""), 0)
-    assert (premise.holds_for("reboot", 0), premise.holds_for("reboot", 1)) == (True, False)
-    await premise.recheck("drain", 1)
+    pauses = Pauses(lambda _: 0.0)
+    premise = Precondition(AsyncMock(return_value=""), pauses, is_seen=True)
+    assert premise.holds_for("reboot")
+    pauses.add()
+    assert not premise.holds_for("reboot")
+    await premise.recheck("drain")
     await asyncio.sleep(MAX_EVIDENCE_AGE + 1)
-    assert (premise.holds_for("drain", 1), premise.holds_for("reboot", 1)) == (True, False)
+    assert (premise.holds_for("drain"), premise.holds_for("reboot")) == (True, False)

@@ -9,7 +9,7 @@ import pytest
 from plasmatui.engine.process.suspension import SuspensionDetector
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import OperationRecord, RollbackOrder
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind
@@ -60,8 +60,11 @@ class Shaky:
         self._still = still
         self._ends = 0.0
         rig.runner._site = replace(rig.site, suspended_seconds=lambda since: still if since <= self._ends else 0.0)
-        steps = (Step("copy", "Copy", "copy", 30.0, effect=Effect.INTERRUPTS), Step("check", "Check", "check", 30.0))
-        kind = OperationKind(self.act, lambda *_: steps, lambda _: 3, needs_bmc=False, verb="copy")
+        steps = (
+            Step("copy", "Copy", "copy", 30.0, effect=Effect.INTERRUPTS, needs=(), leaves=Fact.LASTING),
+            Step("check", "Check", "check", 30.0),
+        )
+        kind = OperationKind(self.act, lambda *_: steps, lambda _: 3, needs_bmc=False, promises=(), verb="copy")
         monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, RollbackOrder, kind)
 
     async def act(self, work: NodeWork, order: RollbackOrder) -> None:

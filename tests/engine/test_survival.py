@@ -19,7 +19,7 @@ from plasmatui.journal.locks import InMemoryNodeLocks
 from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RollbackOrder
-from plasmatui.model.step import Effect, Step, StepRecord
+from plasmatui.model.step import Effect, Fact, Step, StepRecord
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import OperationKind
@@ -57,7 +57,18 @@ class World:
     most: int = 0
 
     def steps(self, order: RollbackOrder, node: str, site: object) -> tuple[Step, ...]:
-        return tuple(Step(name, name, f"{name} {node}", 30.0, effect=EFFECTS.get(name, Effect.LOOKS)) for name in STEPS)
+        return tuple(
+            Step(
+                name,
+                name,
+                f"{name} {node}",
+                30.0,
+                effect=EFFECTS.get(name, Effect.LOOKS),
+                needs=(),
+                leaves=Fact.LASTING,
+            )
+            for name in STEPS
+        )
 
     async def act(self, work: NodeWork, order: RollbackOrder) -> None:
         self.running.add(work.node)
@@ -120,7 +131,7 @@ class Rig:
 @pytest.fixture
 def world(monkeypatch: pytest.MonkeyPatch) -> World:
     made = World()
-    kind = OperationKind(made.act, made.steps, lambda _: 3, needs_bmc=False, verb="wipe")
+    kind = OperationKind(made.act, made.steps, lambda _: 3, needs_bmc=False, promises=(), verb="wipe")
     monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, RollbackOrder, kind)
     return made
 
@@ -459,7 +470,9 @@ async def test_a_withdrawn_node_does_not_stop_a_resumed_rollout(world: World, mo
         if stopped := await work.turns.wait_for_turn(work.node, work.show_progress):
             raise NodeCancelledError(stopped)
 
-    kind = OperationKind(act, world.steps, lambda _: 3, needs_bmc=False, waves=lambda *_: (("n1",), ("n2",)))
+    kind = OperationKind(
+        act, world.steps, lambda _: 3, needs_bmc=False, promises=(), waves=lambda *_: (("n1",), ("n2",))
+    )
     monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, RollbackOrder, kind)
     world.gates["n2"], world.fail = asyncio.Event(), {("n1", "n1")}
     first = Rig(world)
@@ -645,7 +658,7 @@ async def test_cancel_between_steps_is_no_engine_stop(
     async def act(work: NodeWork, order: RollbackOrder) -> None:
         await (work.run_change_step("reboot", wait) if is_in_step else wait())
 
-    kind = OperationKind(act, rig.world.steps, lambda _: 3, needs_bmc=False, is_resumable=False)
+    kind = OperationKind(act, rig.world.steps, lambda _: 3, needs_bmc=False, promises=(), is_resumable=False)
     monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, RollbackOrder, kind)
     rig.runner.start(ORDER, ("n1",), "anna")
     await until(is_waiting.is_set)

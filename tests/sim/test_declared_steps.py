@@ -5,7 +5,7 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.consequences import LossKind
 from plasmatui.model.operation import DrainOrder, RebootOrder, UpdateOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import OperationState, RebootRule
 from plasmatui.workloads.registry import WorkloadRegistry
 from tests.support.operator import Operator, told
@@ -24,8 +24,27 @@ class Alerts:
 
     def drain_and_undrain_steps(self, node):
         return (
-            Step(self.id, "Silence", "-", 60.0, effect=Effect.MOVES_WORK, phase=Phase.DRAIN, repeatable=True),
-            Step(f"un{self.id}", "End the silence", "-", 60.0, effect=Effect.HARMLESS, phase=Phase.UNDRAIN),
+            Step(
+                self.id,
+                "Silence",
+                "-",
+                60.0,
+                effect=Effect.MOVES_WORK,
+                phase=Phase.DRAIN,
+                repeatable=True,
+                needs=(),
+                leaves=Fact.LASTING,
+            ),
+            Step(
+                f"un{self.id}",
+                "End the silence",
+                "-",
+                60.0,
+                effect=Effect.HARMLESS,
+                phase=Phase.UNDRAIN,
+                needs=(),
+                leaves=Fact.LASTING,
+            ),
         )
 
     async def read_facts(self, nodes=None):

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from plasmatui.model.operation import BootOrder, PowerOrder, ProvisionOrder, UpdateOrder
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.sim.host.commands import install
 from tests.support.boot_rig import NODE, QUICK, boot_rig
@@ -20,7 +20,7 @@ MANY = pytest.mark.many
 @pytest.mark.parametrize("effect", sorted(set(Effect) - {Effect.LOOKS, Effect.HARMLESS}))
 def test_only_a_harmless_step_may_declare_retries(effect):
     with pytest.raises(ValueError, match="not harmless"):
-        Step("step", "", "", 1.0, effect=effect, retries=1)
+        Step("step", "", "", 1.0, effect=effect, retries=1, needs=(), leaves=Fact.LASTING)
 
 
 @pytest.mark.parametrize("passes", [True, pytest.param(False, marks=MANY)])

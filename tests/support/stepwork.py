@@ -77,8 +77,9 @@ class StepWork:
         self.site.state.return_value = node("n1")
         self.site.bmcs.why_unusable.return_value = None
         self.site.monitoring.are_neighbours_unreachable_too = AsyncMock(return_value=False)
-        self.show_progress, self.correct_last_step, self.record_as_done_earlier = Mock(), Mock(), Mock()
-        self.recheck_plan, self.wait_until_restart_allowed = AsyncMock(), AsyncMock()
+        self.show_progress, self.correct_last_step, self.facts = Mock(), Mock(), Mock()
+        self.recheck_plan, self.wait_until_restart_allowed, self.require_promises = (AsyncMock() for _ in range(3))
+        self.require_guard_for_undo = AsyncMock()
         self.log = self.lines.append
         self.one_at_a_time = OneAtATime()
         self.machine_faults, self.footprint = {}, Footprint()
@@ -112,10 +113,19 @@ class StepWork:
         return await action()
 
     async def run_cached_read_step(self, id_, action, _):
-        return self._values[id_] if id_ in self._values else await self.run_read_step(id_, action)
+        if id_ not in self._values:
+            self._values[id_] = await self.run_read_step(id_, action)
+        return self._values[id_]
 
-    async def run_change_step(self, id_, action, **_):
+    async def run_check_step(self, id_, action, **_):
+        if not self.history.was_done_earlier(id_):
+            await self.run_read_step(id_, action)
+
+    async def run_change_step(self, id_, action, skipped="", **_):
         if self.history.was_done_earlier(id_):
+            return
+        if skipped:
+            self.skip_step(id_, skipped)
             return
         why_not, self._why_not = self._why_not, None
         if why_not is not None and (why := await why_not()):

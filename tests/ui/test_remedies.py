@@ -21,7 +21,7 @@ from plasmatui.model.operation import NodePlan, NodeRecord, Pace, Plan, PowerOrd
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.repairs import RESCUE, TREATMENTS
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
 from plasmatui.operations.runner.hazard_check import with_hazard_notes
@@ -109,7 +109,9 @@ async def test_dialog_names_the_heat_once_and_still_warns_of_a_new_reason(cockpi
     state = world.states["node01"] = replace(world.states["node01"], findings=(found("power-lost"),), **off)
     if is_lid_opened:
         state = replace(state, why_off=WhyOff((OffReason.OPEN_LID,)))
-    power_on = NodePlan("node01", (Step("power", "Power on", "ipmi", 10.0, effect=Effect.POWERS_ON),))
+    power_on = NodePlan(
+        "node01", (Step("power", "Power on", "ipmi", 10.0, effect=Effect.POWERS_ON, needs=(), leaves=Fact.LASTING),)
+    )
     nodes = await with_hazard_notes(
         (power_on,), Mock(is_rollout=False), Mock(state=lambda _: state, failed_operations=tuple)
     )

@@ -65,7 +65,13 @@ MIN_FREE_BYTES: Final = 64 * 1024 * 1024
 
 
 @implements(
-    BackupOrder, plan_steps, needs_bmc=False, complete_plans=complete_plans, waves=plan_waves, is_prerequisite=True
+    BackupOrder,
+    plan_steps,
+    needs_bmc=False,
+    complete_plans=complete_plans,
+    waves=plan_waves,
+    is_prerequisite=True,
+    promises=(),
 )
 async def back_up(work: NodeWork, order: BackupOrder) -> None:
     """Back up the node.
@@ -127,7 +133,6 @@ async def _wait_for_turn(work: NodeWork, order: BackupOrder) -> Path:
         for verb in ("stop", "stream")
         for name in _archive_names(work, order)
     ):
-        work.record_as_done_earlier("wait-turn")
         return await _create_backup_directory(work, order)
 
     async def wait() -> Path | str:

@@ -18,7 +18,7 @@ from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BackupOrder, NodePlan, Order
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import NIXOS_CONFIG_DIR, NodeData, default_backup_directory, read_node_data
 from plasmatui.operations.drain.temporary_service_stop import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
@@ -54,6 +54,7 @@ def plan_steps(order: BackupOrder, node: str, site: SiteAccess) -> tuple[Step, .
             f"{ssh}realpath, du {data or NIXOS_CONFIG_DIR}; free space of {order.directory}",
             CHECK_TIMEOUT,
             phase=Phase.PREPARE,
+            leaves=Fact.LASTING,
         ),
         Step(
             "wait-turn",
@@ -79,6 +80,7 @@ def plan_steps(order: BackupOrder, node: str, site: SiteAccess) -> tuple[Step, .
             STREAM_TIMEOUT,
             effect=Effect.HARMLESS,
             phase=Phase.BACKUP,
+            leaves=Fact.LASTING,
         ),
         Step(
             "write-manifest",
@@ -89,6 +91,7 @@ def plan_steps(order: BackupOrder, node: str, site: SiteAccess) -> tuple[Step, .
             effect=Effect.HARMLESS,
             phase=Phase.BACKUP,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
     ]
     return tuple(found)
@@ -104,6 +107,8 @@ def _service_steps(order: BackupOrder, service: Service, site: SiteAccess, ssh: 
         proof=f"{place}/{name}.json records the archive's size and SHA-256",
         effect=Effect.HARMLESS,
         phase=Phase.BACKUP,
+        needs=(Fact.STOPPED,),
+        leaves=Fact.LASTING,
     )
     if order.live:
         return [_read_raft_group_step(name, site), stream]
@@ -118,6 +123,9 @@ def _service_steps(order: BackupOrder, service: Service, site: SiteAccess, ssh: 
             effect=Effect.STOPS_SERVICE,
             service=name,
             phase=Phase.BACKUP,
+            repeatable=True,
+            needs=(),
+            leaves=Fact.STOPPED,
         ),
         stream,
         Step(
@@ -127,9 +135,14 @@ def _service_steps(order: BackupOrder, service: Service, site: SiteAccess, ssh: 
             START_TIMEOUT,
             effect=Effect.STARTS_SERVICE,
             service=name,
+            leaves=Fact.LASTING,
         ),
         Step(
-            f"see-{name}", f"Wait until {name} and its raft group are healthy", "GET /health, members", HEALTHY_TIMEOUT
+            f"see-{name}",
+            f"Wait until {name} and its raft group are healthy",
+            "GET /health, members",
+            HEALTHY_TIMEOUT,
+            leaves=Fact.LASTING,
         ),
     ]
 
@@ -137,7 +150,9 @@ def _service_steps(order: BackupOrder, service: Service, site: SiteAccess, ssh: 
 def _read_raft_group_step(name: str, site: SiteAccess) -> Step:
     key = "; PUT /v1/kv/plasmatui-backup, by which a restore recognises the backup" if name == "chainfire" else ""
     call = describe_member_list_requests(site.inventory(), (name,)) + key
-    return Step(f"read-group-{name}", f"Read the state of {name}'s raft group", call, CHECK_TIMEOUT)
+    return Step(
+        f"read-group-{name}", f"Read the state of {name}'s raft group", call, CHECK_TIMEOUT, leaves=Fact.LASTING
+    )
 
 
 def plan_waves(order: BackupOrder, nodes: tuple[str, ...], site: SiteAccess) -> Waves:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.backups.manifest import RaftStateAtBackup
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.etcd.snapshots import read_data_owner
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
@@ -39,6 +39,7 @@ def backup_steps(name: str, directory: str, timeout: float) -> tuple[Step, ...]:
             f"Read the state of {name}'s raft group",
             "GET /v1/operator/raft/configuration",
             COMMAND_TIMEOUT,
+            leaves=Fact.LASTING,
         ),
         Step(
             f"stream-{name}",
@@ -47,13 +48,22 @@ def backup_steps(name: str, directory: str, timeout: float) -> tuple[Step, ...]:
             timeout,
             effect=Effect.HARMLESS,
             phase=Phase.BACKUP,
+            leaves=Fact.LASTING,
         ),
     )
 
 
 def load_snapshot_step(name: str) -> Step:
     text = f"Load the snapshot into {name} once it has a leader (done once, by the first voter)"
-    return Step(f"load-{name}", text, f"PUT {SNAPSHOT_API_PATH}", LOAD_TIMEOUT, effect=Effect.HARMLESS, repeatable=True)
+    return Step(
+        f"load-{name}",
+        text,
+        f"PUT {SNAPSHOT_API_PATH}",
+        LOAD_TIMEOUT,
+        effect=Effect.HARMLESS,
+        repeatable=True,
+        leaves=Fact.LASTING,
+    )
 
 
 async def _find_leader(site: SiteAccess, name: str, asked: Iterable[str]) -> str:

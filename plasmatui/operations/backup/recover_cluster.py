@@ -23,7 +23,6 @@ from plasmatui.operations.backup.recover_cluster_plan import (
 )
 from plasmatui.operations.backup.restore import (
     RestoreItem,
-    forget_outdated_stop,
     old_data_cleanup_hint,
     prepare_restore,
     remove_staging_directory,
@@ -47,6 +46,7 @@ from plasmatui.operations.runner.node_work import NodeWork
     waves=plan_waves,
     custom_guard=guard_against_live_cluster,
     confirm_by_cluster_name=True,
+    promises=(),
 )
 async def recover_cluster(work: NodeWork, order: RecoverClusterOrder) -> None:
     """Restore the node's data as part of recovering the cluster.
@@ -96,7 +96,6 @@ async def _prepare_for_joint_start(work: NodeWork, order: RecoverClusterOrder, i
         with work.defer_cancel():  # the copy may have taken hours, and no guard is asked before the stop
             await _check_cluster_is_lost(work, order, items)
         for item in reversed(items):
-            await forget_outdated_stop(work, item)
             await temporary_service_stop.stop_service(work, service_of(item.part, work.site), _no_op)
         for item in items:
             await swap_in_restored_data(work, item)

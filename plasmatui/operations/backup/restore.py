@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -83,7 +83,15 @@ class RestoreItem:
         return f"{self.target.path}.failed-restore-{self.unique_operation_mark}"
 
 
-@implements(RestoreOrder, plan_steps, needs_bmc=False, complete_plans=complete_plans, waves=plan_waves, verb="restore")
+@implements(
+    RestoreOrder,
+    plan_steps,
+    needs_bmc=False,
+    complete_plans=complete_plans,
+    waves=plan_waves,
+    verb="restore",
+    promises=(),
+)
 async def restore(work: NodeWork, order: RestoreOrder) -> None:
     """Restore the node's services one at a time. On a failure, a service gets its old data back."""
     items = await prepare_restore(work, order.backup, order.services)
@@ -205,7 +213,6 @@ async def _check_targets(
 async def _wait_for_turn(work: NodeWork, items: tuple[RestoreItem, ...]) -> None:
     work.turns.mark_ready(work.node)
     if any(work.history.was_started_earlier(f"copy-{item.part.service}") for item in items):
-        work.record_as_done_earlier("wait-turn")
         return
 
     stopped = await work.run_read_step("wait-turn", lambda: work.turns.wait_for_turn(work.node, work.show_progress))
@@ -222,13 +229,11 @@ async def _restore_service(work: NodeWork, backup: str, item: RestoreItem) -> No
         await roll_back_and_fail(work, item, NodeFailedError("restore-failed", text))
     await unpack_and_verify(work, backup, item)
     try:
-        await forget_outdated_stop(work, item)
-        was_skipped = work.history.was_done_earlier(f"stop-{name}") and not work.history.started_at(f"stop-{name}")
-        if item.target.active or (not was_skipped and await temporary_service_stop.is_running_now(work, service)):
-            item = replace(item, target=RestoreTarget(name, item.target.path, active=True))
-            await temporary_service_stop.stop_service(work, service, _no_op)
-        else:
-            work.skip_step(f"stop-{name}", "it was not running")
+        # Once the data is being swapped, it is this operation that starts the service.
+        runs = not work.history.started_at(f"place-{name}") and (
+            item.target.active or await temporary_service_stop.is_running_now(work, service)
+        )
+        await temporary_service_stop.stop_service(work, service, _no_op, skipped="" if runs else "it was not running")
         with work.defer_cancel():
             await swap_in_restored_data(work, item)
             await temporary_service_stop.start_service(work, service)
@@ -242,14 +247,6 @@ async def _restore_service(work: NodeWork, backup: str, item: RestoreItem) -> No
     work.skip_step(f"put-back-{name}", "it is healthy")
 
 
-async def forget_outdated_stop(work: NodeWork, item: RestoreItem) -> None:
-    """Let the step `stop-NAME` run again if a person or a reboot has started the service before its data is swapped."""
-    name, service = item.part.service, service_of(item.part, work.site)
-    awaits_swap = work.history.was_done_earlier(f"stop-{name}") and not work.history.was_done_earlier(f"place-{name}")
-    if awaits_swap and await temporary_service_stop.is_unit_running(work, service):
-        work.history.forget(f"stop-{name}")
-
-
 async def unpack_and_verify(work: NodeWork, backup: str, item: RestoreItem) -> None:
     """Unpack the archive beside the current data, and verify the files.
 
@@ -260,9 +257,7 @@ async def unpack_and_verify(work: NodeWork, backup: str, item: RestoreItem) -> N
     name = item.part.service
     copying = _ArchiveUpload(work, item).transfer
     # The data was verified then, and may already be in place.
-    if work.history.was_done_earlier(f"place-{name}") or work.history.was_started_earlier(f"stop-{name}"):
-        work.record_as_done_earlier(f"copy-{name}")
-        work.record_as_done_earlier(f"verify-files-{name}")
+    if work.history.started_at(f"stop-{name}") or work.history.started_at(f"place-{name}"):
         return
     try:
         await work.run_change_step(f"copy-{name}", copying.run, stop=copying.stop)
@@ -390,9 +385,6 @@ async def swap_in_restored_data(work: NodeWork, item: RestoreItem) -> None:
     async def do() -> None:
         host = system_host(work)
         if await _exists(host, item.staging_path):
-            unit = service_of(item.part, work.site).unit_name
-            if (await read_unit(host, unit, COMMAND_TIMEOUT)).is_running:  # it would keep the old data open
-                raise NodeFailedError("restore-failed", f"{work.node}: {unit} was started before its data was replaced")
             await _rename_if_exists(host, item.target.path, item.old_data_path)
             await _rename_if_exists(host, item.staging_path, item.target.path)
         if not await placed():
@@ -417,10 +409,10 @@ async def roll_back_and_fail(work: NodeWork, item: RestoreItem, error: NodeFaile
 
 
 async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: bool) -> None:
-    """Stop the service, move its old data back, and start it again if it was running.
+    """Move the service's old data back if it was moved, and start the service again if it was running.
 
     This is the step `put-back-NAME`, which cannot be cancelled. With `wait_for_health`, also wait until the service is
-    healthy.
+    healthy. A service that runs on its old data is left alone.
 
     Raises:
         NodeFailedError: the earlier state was not restored.
@@ -429,15 +421,9 @@ async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: 
 
     async def do() -> None:
         host = system_host(work)
-        await host.run(
-            ("systemctl", "stop", "--", service.unit_name), timeout=temporary_service_stop.STOP_TIMEOUT, check=True
-        )
-        old = await _exists(host, item.old_data_path)
-        if (old or await placed(host)) and not await _exists(host, item.failed_data_path):
-            await _rename_if_exists(host, item.target.path, item.failed_data_path)
-        if old:
-            await _rename_if_exists(host, item.old_data_path, item.target.path)
-        if item.target.active:
+        if await _exists(host, item.old_data_path) or await placed(host):
+            await move_data_back(host)
+        if item.target.active or work.history.started_at(f"stop-{service.name}"):
             await host.run(("systemctl", "reset-failed", "--", service.unit_name), timeout=COMMAND_TIMEOUT)
             await host.run(
                 ("systemctl", "start", "--", service.unit_name),
@@ -448,10 +434,22 @@ async def roll_back_data(work: NodeWork, item: RestoreItem, *, wait_for_health: 
             if wait_for_health:
                 await temporary_service_stop.wait_for_healthy_service(work, service)
 
+    async def move_data_back(host: Host) -> None:
+        if await temporary_service_stop.is_unit_running(work, service):
+            await work.require_guard_for_undo(service.name)
+        await host.run(
+            ("systemctl", "stop", "--", service.unit_name), timeout=temporary_service_stop.STOP_TIMEOUT, check=True
+        )
+        if not await _exists(host, item.failed_data_path):
+            await _rename_if_exists(host, item.target.path, item.failed_data_path)
+        await _rename_if_exists(host, item.old_data_path, item.target.path)
+
     async def placed(host: Host) -> bool:
         """Whether the restored data is in a place where there was no data before."""
         begun = bool(work.history.started_at(f"place-{item.part.service}"))
-        return begun and not await _exists(host, item.staging_path) and await _exists(host, item.target.path)
+        if not begun or await _exists(host, item.staging_path) or await _exists(host, item.failed_data_path):
+            return False
+        return await _exists(host, item.target.path)
 
     with work.defer_cancel():
         await work.run_change_step(f"put-back-{item.part.service}", do)

@@ -22,7 +22,7 @@ from plasmatui.backups.manifest import (
 )
 from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.operation import NodePlan, Order, RestoreOrder
-from plasmatui.model.step import Case, Effect, Phase, Step
+from plasmatui.model.step import Case, Effect, Fact, Phase, Step
 from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import default_backup_directory
 from plasmatui.operations.drain.temporary_service_stop import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
@@ -107,6 +107,7 @@ def initial_check_steps(backup: str, node: str) -> tuple[Step, ...]:
             "Check where the data goes, and that it fits beside the current data",
             f"ssh {node} realpath, df",
             CHECK_TIMEOUT,
+            leaves=Fact.LASTING,
         ),
     )
 
@@ -145,6 +146,7 @@ def copy_steps(part: BackupPart, ssh: str, *, loaded: bool = False) -> tuple[Ste
                 effect=Effect.HARMLESS,
                 phase=Phase.COPY,
                 repeatable=True,
+                leaves=Fact.LASTING,
             ),
         )
     return (
@@ -158,6 +160,7 @@ def copy_steps(part: BackupPart, ssh: str, *, loaded: bool = False) -> tuple[Ste
             effect=Effect.HARMLESS,
             phase=Phase.COPY,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
         Step(
             f"verify-files-{name}",
@@ -178,6 +181,8 @@ def swap_data_step(part: BackupPart, ssh: str) -> Step:
         proof="the restored data is in place, and the old data is beside it",
         effect=Effect.HARMLESS,
         phase=Phase.RESTORE,
+        needs=(Fact.STOPPED,),
+        leaves=Fact.LASTING,
     )
 
 
@@ -192,10 +197,15 @@ def start_steps(part: BackupPart, unit: str, ssh: str, *, loaded: bool = False) 
             START_TIMEOUT,
             effect=Effect.STARTS_SERVICE,
             service=name,
+            leaves=Fact.LASTING,
         ),
         *((consul_snapshots.load_snapshot_step(name),) if loaded else ()),
         Step(
-            f"see-{name}", f"Wait until {name} and its raft group are healthy", "GET /health, members", HEALTHY_TIMEOUT
+            f"see-{name}",
+            f"Wait until {name} and its raft group are healthy",
+            "GET /health, members",
+            HEALTHY_TIMEOUT,
+            leaves=Fact.LASTING,
         ),
     )
 
@@ -212,6 +222,9 @@ def stop_step(part: BackupPart, unit: str, ssh: str, *, guarded: bool) -> Step:
         service=name,
         phase=Phase.RESTORE,
         guarded=guarded,
+        repeatable=True,
+        needs=(),
+        leaves=Fact.STOPPED,
     )
 
 
@@ -227,6 +240,7 @@ def rollback_step(part: BackupPart, unit: str, ssh: str) -> Step:
         service=part.service,
         repeatable=True,
         case=Case.FAILED,
+        leaves=Fact.LASTING,
     )
 
 

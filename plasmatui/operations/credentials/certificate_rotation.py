@@ -189,7 +189,7 @@ async def _run_load_certificate_step(
 async def _roll_back_and_fail(
     work: NodeWork, paths: CertificatePaths, state: CertificateState, error: NodeFailedError
 ) -> None:
-    """Restore the old files, restart every service with them, and then raise `error`."""
+    """Restore the old files, let the services load them, and then raise `error`."""
     work.commit()  # a cancel must not leave a service without a certificate that it accepts
     try:
         await work.run_change_step("put-back", lambda: _restore_old_certificate(work, paths, state))
@@ -202,10 +202,16 @@ async def _roll_back_and_fail(
 async def _restore_old_certificate(work: NodeWork, paths: CertificatePaths, state: CertificateState) -> None:
     await certificate_files.restore_old_files(system_host(work), paths)
     before = ExpectedCertificate(state.old_fingerprint, state.running_services)
+    errors = []
     for service in services_to_rotate(work.node, work.site):
         if work.history.started_at(f"take-{service}"):
             work.show_progress(f"{service} with the old certificate")
-            await load_certificate(work, service, before, is_rollback=True)
+            try:
+                await load_certificate(work, service, before, is_rollback=True)
+            except NodeFailedError as error:  # the other services still get their certificate back
+                errors.append(error)
+    if errors:
+        raise errors[0]
     await asyncio.to_thread(pairs.discard_next_pair, work.site.inventory(), work.node)
 
 

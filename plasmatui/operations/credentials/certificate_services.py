@@ -77,8 +77,7 @@ async def load_certificate(
     Return "" if it does, or the reason why the service was skipped.
 
     Args:
-        is_rollback: restore the old certificate after a failure. The quorum guard is skipped, because it already counts
-            this node as down.
+        is_rollback: restore the old certificate after a failure. A service that still presents it is left alone.
 
     Raises:
         NodeFailedError: "service-unhealthy": the service does not recover with it; "refused": by the guard.
@@ -88,9 +87,8 @@ async def load_certificate(
         return f"{service} is not running; it will load the certificate when it starts"
     if service in expected.with_own_certificate:
         return f"{service} has its own certificate"
-    if await presented_fingerprint(work.site, work.node, service) == expected.fingerprint and not await _why_unhealthy(
-        work, service
-    ):
+    is_presented = await presented_fingerprint(work.site, work.node, service) == expected.fingerprint
+    if is_presented and (is_rollback or not await _why_unhealthy(work, service)):
         work.log(f"{service} already presents it")
         return ""
     if not is_rollback and not work.is_guard_overridden and work.site.inventory().services[service].raft:
@@ -104,6 +102,8 @@ async def load_certificate(
             f"{service} uses the old certificate until it is restarted. It was not restarted, because {vms}. To "
             f"restart it, run `plasmatui drain {work.node}` and then `plasmatui undrain {work.node}`"
         )
+    if is_rollback:
+        await work.require_guard_for_undo(service)
     await _restart(work, service)
     await _wait_until_healthy(work, service, expected.fingerprint)
     return ""

@@ -6,7 +6,7 @@ from typing import Final
 
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import CertsRotateOrder
-from plasmatui.model.step import Case, Effect, Phase, Step
+from plasmatui.model.step import Case, Effect, Fact, Phase, Step
 from plasmatui.operations.runner.site_access import SiteAccess
 
 STAGING_DIR: Final = "_new"
@@ -52,6 +52,7 @@ def _issue_and_upload_steps(node: str, key: str, certificate: str, secrets: str)
             ISSUE_TIMEOUT,
             proof="key, chain and names match",
             effect=Effect.HARMLESS,
+            leaves=Fact.LASTING,
         ),
         Step(
             "upload",
@@ -61,6 +62,7 @@ def _issue_and_upload_steps(node: str, key: str, certificate: str, secrets: str)
             effect=Effect.HARMLESS,
             phase=Phase.COPY,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
         Step(
             "verify-files",
@@ -69,6 +71,7 @@ def _issue_and_upload_steps(node: str, key: str, certificate: str, secrets: str)
             FILE_STEP_TIMEOUT,
             effect=Effect.HARMLESS,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
         Step(
             "place",
@@ -78,6 +81,8 @@ def _issue_and_upload_steps(node: str, key: str, certificate: str, secrets: str)
             proof="both files in place are the new ones",
             effect=Effect.RELOADS_SERVICE,
             phase=Phase.SWITCH,
+            needs=(),
+            leaves=Fact.LASTING,
         ),
     )
 
@@ -93,6 +98,8 @@ def _load_certificate_step(node: str, service: str, unit: str) -> Step:
         effect=Effect.RELOADS_SERVICE,
         service=service,
         repeatable=True,
+        needs=(),
+        leaves=Fact.LASTING,
     )
 
 
@@ -110,11 +117,12 @@ def _final_steps(node: str, key: str, certificate: str, secrets: str) -> tuple[S
             "put-back",
             "If a service rejects the new certificate, put the old files back and restart it",
             f"ssh {node} mv {key}.old-OPERATION {key}, and the certificate; systemctl restart",
-            ROLLBACK_TIMEOUT,  # no guard: the node counts as lost since `place`, and this brings it back
+            ROLLBACK_TIMEOUT,
             precondition="something above failed",
             effect=Effect.HARMLESS,
             repeatable=True,
             case=Case.FAILED,
+            leaves=Fact.LASTING,
         ),
         Step(
             "adopt",
@@ -123,6 +131,7 @@ def _final_steps(node: str, key: str, certificate: str, secrets: str) -> tuple[S
             ISSUE_TIMEOUT,
             effect=Effect.HARMLESS,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
         Step(
             "remove-old",
@@ -131,6 +140,7 @@ def _final_steps(node: str, key: str, certificate: str, secrets: str) -> tuple[S
             FILE_STEP_TIMEOUT,
             effect=Effect.HARMLESS,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
     )
 

@@ -11,6 +11,7 @@ import re
 import secrets
 import string
 from collections import Counter
+from functools import partial
 from pathlib import Path
 
 from plasmatui.base.hostnames import canonical_host
@@ -23,7 +24,7 @@ from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.operation import NodePlan
 from plasmatui.model.orders.bmc import SetBmcPasswordOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.install.inventory_changes import edit_inventory_step, run_inventory_edit, with_inventory_diff
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner import bmc_canary
@@ -67,7 +68,13 @@ def plan_steps(order: SetBmcPasswordOrder, node: str, site: SiteAccess) -> tuple
             "find-password", "Log in. If an earlier change failed, try its password first", login, 2 * BMC_CALL_TIMEOUT
         ),
         bmc_canary.WAIT_TURN_STEP,
-        Step("make-password", "Write a random password to a new file", f"write {file}, mode 0600", 60.0),
+        Step(
+            "make-password",
+            "Write a random password to a new file",
+            f"write {file}, mode 0600",
+            60.0,
+            leaves=Fact.LASTING,
+        ),
         Step(
             "set-password",
             "Set it on the BMC",
@@ -76,6 +83,7 @@ def plan_steps(order: SetBmcPasswordOrder, node: str, site: SiteAccess) -> tuple
             proof="a login with it",
             effect=Effect.HARMLESS,
             phase=Phase.CHANGE,
+            leaves=Fact.LASTING,
         ),
         Step(
             "verify-password",
@@ -131,12 +139,11 @@ async def complete_plans(
 
 
 # It needs no working session of the engine: a new BMC may refuse everything but this.
-@implements(SetBmcPasswordOrder, plan_steps, complete_plans=complete_plans, needs_bmc=False)
+@implements(SetBmcPasswordOrder, plan_steps, complete_plans=complete_plans, needs_bmc=False, promises=())
 async def set_bmc_password(work: NodeWork, order: SetBmcPasswordOrder) -> None:
     begun = work.history.was_started_earlier("set-password")
-    if begun:
-        work.record_as_done_earlier("find-password")
-    elif file := await work.run_read_step("find-password", lambda: _find_earlier_password_file(work, order)):
+    find_earlier_file = partial(_find_earlier_password_file, work, order)
+    if not begun and (file := await work.run_read_step("find-password", find_earlier_file)):
         for step in (bmc_canary.WAIT_TURN_STEP.id, "make-password", "set-password", "verify-password"):
             work.skip_step(step, "the BMC accepts the new password from the earlier, failed change")
         await _use_password_file_in_inventory(work, file)

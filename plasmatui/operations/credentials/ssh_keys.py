@@ -24,7 +24,9 @@ async def complete_plans(
     return await ssh_key_rotation.complete_plans(order, plans, site)
 
 
-@implements(SshKeysRotateOrder, plan_steps, needs_bmc=False, complete_plans=complete_plans, waves=plan_waves)
+@implements(
+    SshKeysRotateOrder, plan_steps, needs_bmc=False, complete_plans=complete_plans, waves=plan_waves, promises=()
+)
 async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:
     """Install the new key on the node, then remove the old one."""
     from plasmatui.operations.credentials import ssh_key_rotation

@@ -6,7 +6,7 @@ The new key is tested on every node before the old one is removed.
 from __future__ import annotations
 
 from plasmatui.model.operation import SshKeysRotateOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.runner.site_access import SiteAccess
 
 STEP_TIMEOUT = 120.0
@@ -32,6 +32,7 @@ def plan_steps(order: SshKeysRotateOrder, node: str, site: SiteAccess) -> tuple[
             effect=Effect.HARMLESS,
             phase=Phase.COPY,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
         Step(
             "add-key",
@@ -41,6 +42,7 @@ def plan_steps(order: SshKeysRotateOrder, node: str, site: SiteAccess) -> tuple[
             proof="authorized_keys holds both",
             effect=Effect.HARMLESS,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
         Step(
             "verify-new",
@@ -64,6 +66,7 @@ def plan_steps(order: SshKeysRotateOrder, node: str, site: SiteAccess) -> tuple[
             proof="the engine uses it",
             effect=Effect.EDITS_INVENTORY,
             phase=Phase.SWITCH,
+            leaves=Fact.LASTING,
         ),
         Step(
             "remove-old",
@@ -74,6 +77,7 @@ def plan_steps(order: SshKeysRotateOrder, node: str, site: SiteAccess) -> tuple[
             proof="a new connection with the new key works. If it does not, the old key is put back",
             effect=Effect.HARMLESS,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
         Step(
             "verify-removed",

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from plasmatui.inventory import initrd
 from plasmatui.model.command import CommandFailedError
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -37,7 +37,17 @@ def initrd_key_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
         return ()
     text = "Give it the host key for unlocking its disk over SSH, unless it has one"
     command = f"ssh {node} write {initrd.HOST_KEY_PATH}"
-    return (Step(_INITRD_KEY_STEP, text, command, 2 * QUERY_TIMEOUT, effect=Effect.HARMLESS, repeatable=True),)
+    return (
+        Step(
+            _INITRD_KEY_STEP,
+            text,
+            command,
+            2 * QUERY_TIMEOUT,
+            effect=Effect.HARMLESS,
+            repeatable=True,
+            leaves=Fact.LASTING,
+        ),
+    )
 
 
 async def send_initrd_key(work: NodeWork) -> None:
@@ -49,7 +59,7 @@ async def send_initrd_key(work: NodeWork) -> None:
     Raises:
         NodeFailedError: "secrets": the key cannot be kept on this host.
     """
-    if work.is_planned(_INITRD_KEY_STEP) and (work.history.was_done_earlier(_INITRD_KEY_STEP) or not work.committed):
+    if work.is_planned(_INITRD_KEY_STEP) and not work.committed:
         await work.run_change_step(_INITRD_KEY_STEP, lambda: _send_key_if_missing(work))
 
 

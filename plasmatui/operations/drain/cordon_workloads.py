@@ -16,12 +16,14 @@ import msgspec
 from plasmatui import units
 from plasmatui.inventory.inventory import OwnCommand
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.words import StepResult
 from plasmatui.operations.custom_commands import CustomCommandJob
+from plasmatui.operations.drain.still_out_of_service import why_not_empty
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.step_facts import UnreadableFactError
 from plasmatui.workloads.registry import DrainContext
 from plasmatui.workloads.workload import (
     LAST_ROUND_MARGIN_SECONDS,
@@ -77,6 +79,7 @@ async def cordon_and_empty(
     *,
     is_already_drained: bool = False,
     off: bool = False,
+    skipped: str = "",
     on_start: Callable[[], None] = lambda: None,
 ) -> None:
     """Cordon the node in each of its workloads, and wait until its VMs, pods and jobs are gone.
@@ -86,6 +89,7 @@ async def cordon_and_empty(
         is_already_drained: see `WorkloadRegistry.workloads_of`.
         off: the node is off, so no VM is moved, and there is no wait: only a running node can confirm that its pods
             have ended.
+        skipped: see `NodeWork.run_change_step`.
         on_start: called when the guard has let a step pass.
 
     Raises:
@@ -93,17 +97,34 @@ async def cordon_and_empty(
     """
     loop = _CordonStepRunner(work, together, off=off)
     for workload in work.site.workloads.workloads_of(work.node, loop.drain, was_drained_before=is_already_drained):
-        if (step := workload.drain_and_undrain_steps(work.node)[0]) is not None and not (
-            off and step.service == VM_SERVICE
-        ):
+        step = workload.drain_and_undrain_steps(work.node)[0]
+        if step is not None and not (off and step.service == VM_SERVICE):
             await work.run_change_step(
-                step.id, partial(loop.cordon_until_empty, workload, step, on_start), stop=loop.stop
+                step.id,
+                partial(loop.cordon_until_empty, workload, step, on_start),
+                why_undone=partial(why_not_empty, work, workload),
+                skipped=skipped,
+                stop=loop.stop,
             )
-            if loop.facts_after_drain is not None and loop.facts_after_drain.ready:
-                work.save_step_value(
-                    step.id, ReadyAfterDrainRecord(loop.facts_after_drain.boot), message="empty; it was ready"
-                )
-            loop.facts_after_drain = None
+    if is_already_drained:
+        _expect_no_vms(work)
+
+
+def _expect_no_vms(work: NodeWork) -> None:
+    """Let later steps need what an earlier drain has left: a person may have started the VM service since.
+
+    The plan has no step that moves VMs, so a person is asked about them. It has not read them either, so a list that
+    cannot be read holds nothing.
+    """
+
+    async def why_not_empty_if_known(workload: Workload) -> str:
+        with contextlib.suppress(UnreadableFactError):
+            return await why_not_empty(work, workload)
+        return ""
+
+    for workload in work.site.workloads.workloads_of(work.node):
+        if workload.name == VM_SERVICE and (step := workload.drain_and_undrain_steps(work.node)[0]) is not None:
+            work.facts.add(step, partial(why_not_empty_if_known, workload), None, is_seen=False)
 
 
 async def uncordon_workloads(work: NodeWork, *, everywhere: bool = False, value: str = "") -> None:
@@ -112,6 +133,7 @@ async def uncordon_workloads(work: NodeWork, *, everywhere: bool = False, value:
     A cordon that somebody else has set stays, and is reported in the node's record. For `value`, see
     `NodeWork.run_change_step`.
     """
+    work.facts.forget(Fact.EMPTY)
     loop = _CordonStepRunner(work, frozenset())
     for workload in reversed(work.site.workloads.workloads_of(work.node, loop.drain)):
         out, back = workload.drain_and_undrain_steps(work.node)
@@ -122,15 +144,11 @@ async def uncordon_workloads(work: NodeWork, *, everywhere: bool = False, value:
 
 
 class _CordonStepRunner:
-    """Runs the cordon or uncordon step of one node.
-
-    `facts_after_drain` has the node's facts when it was found empty.
-    """
+    """Runs the cordon or uncordon step of one node."""
 
     def __init__(self, work: NodeWork, together: frozenset[str], *, off: bool = False) -> None:
         self._is_node_off = off
         self.drain = DrainContext(together, self._run_hook, work.add_to_message)
-        self.facts_after_drain: WorkloadFacts | None = None
         self._work = work
         self._hook_job: CustomCommandJob | None = None
         self._stop_requested = asyncio.Event()
@@ -148,9 +166,10 @@ class _CordonStepRunner:
         while True:
             facts = await self._change_and_read_workload(None if self._is_node_off else workload, workload.cordon)
             if facts is None or not facts.count:
-                self.facts_after_drain = facts
                 if facts is not None:
                     work.log(f"{workload.name}: empty")
+                if facts is not None and facts.ready:
+                    work.save_step_value(step.id, ReadyAfterDrainRecord(facts.boot), message="empty; it was ready")
                 return
             if facts.count != last:
                 most, last, moved = max(most, facts.count), facts.count, self._clock()

@@ -16,7 +16,7 @@ from plasmatui.model.command import CommandError, CommandFailedError
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import DrainOrder, NodePlan, Order, UndrainOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.drain.cordon_workloads import (
     VM_SERVICE,
@@ -31,6 +31,7 @@ from plasmatui.operations.drain.restart_services import (
     restart_services_on_failure,
     restart_services_step,
 )
+from plasmatui.operations.drain.still_out_of_service import why_not_running, why_not_stopped
 from plasmatui.operations.kind import FinalState, implements
 from plasmatui.operations.power import undrain_power_on
 from plasmatui.operations.recover.unresponsive_node import (
@@ -144,6 +145,8 @@ def _service_step(step: ServiceStep, node: str, verb: str, effect: Effect, phase
         service=step.service,
         phase=phase,
         repeatable=True,
+        needs=(Fact.EMPTY,) if effect is Effect.STOPS_SERVICE else (),
+        leaves=Fact.STOPPED if effect is Effect.STOPS_SERVICE else Fact.RUNNING,
     )
 
 
@@ -211,15 +214,15 @@ def _is_cordoned_and_empty(node: str, facts: tuple[WorkloadFacts, ...], site: Si
     complete_plans=complete_plans,
     is_prerequisite=True,
     final_state=lambda _: FinalState.OUT_OF_SERVICE,
+    promises=(Fact.EMPTY, Fact.STOPPED),
 )
 async def drain(work: NodeWork, order: DrainOrder) -> None:
     """Take the node out of service."""
     if work.node in order.off:
         await _drain_while_off(work)
         return
-    if work.history.unreached_steps():
-        work.record_as_done_earlier("see-drained")
-    elif await work.run_read_step("see-drained", lambda: is_drained_and_stopped(work.node, work.site)):
+    has_begun = work.history.has_begun_drain() or work.history.steps_with_effect(Effect.STOPS_SERVICE)
+    if not has_begun and await work.run_read_step("see-drained", lambda: is_drained_and_stopped(work.node, work.site)):
         if _is_cordoned_and_empty(
             work.node, (await work.site.workloads.read_facts_by_node((work.node,)))[work.node], work.site
         ):
@@ -260,26 +263,41 @@ async def is_drained_and_stopped(node: str, site: SiteAccess) -> bool:
     return not any(found.get_or_inactive(name).is_running for name in units)
 
 
-async def take_out_of_service(work: NodeWork) -> None:
-    """Run the steps of `drain_steps`. Call it inside `restart_services_on_failure`."""
-    # The flag keeps VMs off the node. The guard is asked first, so a refused node stays in service.
-    await cordon_and_empty(
-        work, work.all_nodes, on_start=lambda: work.record_event(LifecycleChanged(Lifecycle.DRAINING, (CORDONED_FLAG,)))
-    )
-    await stop_services(work)
-    work.record_event(LifecycleChanged(Lifecycle.DRAINED, (CORDONED_FLAG,)))
+async def take_out_of_service(work: NodeWork, *, skipped: str = "") -> None:
+    """Run the steps of `drain_steps`. Call it inside `restart_services_on_failure`.
+
+    `skipped` says why the node runs nothing. The steps then run only if that changes.
+    """
+    is_out = False
+
+    def on_start() -> None:
+        # The flag keeps VMs off the node. The guard is asked first, so a refused node stays in service.
+        if not is_out:
+            work.record_event(LifecycleChanged(Lifecycle.DRAINING, (CORDONED_FLAG,)))
+
+    await cordon_and_empty(work, work.all_nodes, skipped=skipped, on_start=on_start)
+    await stop_services(work, skipped=skipped)
+    await work.require_promises()
+    if is_out := not skipped:
+        work.record_event(LifecycleChanged(Lifecycle.DRAINED, (CORDONED_FLAG,)))
 
 
-async def stop_services(work: NodeWork, *, restores: bool = False) -> None:
+async def stop_services(work: NodeWork, *, restores: bool = False, skipped: str = "") -> None:
     """Stop all services of the node's profile.
 
     Set `restores` if the node was drained before this operation started its services, so that stopping them only
-    restores its earlier state.
+    restores its earlier state. For `skipped`, see `NodeWork.run_change_step`.
     """
     from plasmatui.cluster.service_order import stop_steps
 
     for step in stop_steps(services_of(work.node, work.site), work.site.inventory()):
-        await work.run_change_step(f"stop-{step.service}", partial(_stop_service, work, step), restores=restores)
+        await work.run_change_step(
+            f"stop-{step.service}",
+            partial(_stop_service, work, step),
+            why_undone=partial(why_not_stopped, work, step.unit),
+            skipped=skipped,
+            restores=restores,
+        )
 
 
 @implements(
@@ -287,6 +305,7 @@ async def stop_services(work: NodeWork, *, restores: bool = False) -> None:
     undrain_power_on.with_power_on_first(_plan_undrain_steps),
     needs_bmc=False,
     complete_plans=undrain_power_on.complete_plans,
+    promises=(Fact.RUNNING,),
 )
 async def undrain(work: NodeWork, order: UndrainOrder) -> None:
     """Bring the node back into service."""
@@ -296,7 +315,12 @@ async def undrain(work: NodeWork, order: UndrainOrder) -> None:
     if work.is_planned("see-running"):
         await work.run_read_step("see-running", lambda: _require_node_responds(work))
     for step in start_steps(services_of(work.node, work.site), work.site.inventory()):
-        await work.run_change_step(f"start-{step.service}", partial(_start_service, work, step))
+        await work.run_change_step(
+            f"start-{step.service}",
+            partial(_start_service, work, step),
+            why_undone=partial(why_not_running, work, step.unit),
+        )
+    await work.require_promises()
     await uncordon_workloads(work, everywhere=True)
     work.update_record(after="active")
     work.record_event(LifecycleChanged(Lifecycle.ACTIVE))

@@ -10,7 +10,7 @@ from typing import Final
 from plasmatui.model.command import CommandFailedError
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.standing import open_clusters_of
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.drain.dependent_units import start_dependents
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
@@ -40,6 +40,7 @@ def restart_services_step(node: str, units: Iterable[str]) -> Step:
         precondition="a step failed or was cancelled, or a raft group is unhealthy without the node",
         effect=Effect.STARTS_SERVICE,
         repeatable=True,
+        leaves=Fact.LASTING,
     )
 
 
@@ -70,6 +71,7 @@ async def _restart_stopped_services(work: NodeWork) -> str:
     """Start the services that this operation has stopped. Return why that has failed, or ""."""
     if not (stopped := work.history.stopped_services()):
         return ""
+    work.facts.forget(Fact.STOPPED)
     with work.defer_cancel():
         try:
             await work.run_change_step(RESTART_SERVICES_STEP, lambda: _start_services(work, stopped))

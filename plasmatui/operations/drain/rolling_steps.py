@@ -15,7 +15,7 @@ from plasmatui.inventory.windows import may_disturb
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import NodePlan, RebootOrder, RollbackOrder, UpdateOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import Lifecycle, StepResult, without_node
 from plasmatui.operations.drain.cordon_workloads import (
     cordon_and_empty,
@@ -30,6 +30,7 @@ from plasmatui.operations.drain.drain import (
     transfer_etcd_leadership,
 )
 from plasmatui.operations.runner.errors import (
+    ANSWER_CONTINUE,
     ANSWER_STOP,
     STOP_CHOICE,
     NodeCancelledError,
@@ -39,7 +40,6 @@ from plasmatui.operations.runner.errors import (
 from plasmatui.operations.runner.node_in_use import set_times_entered_service, times_entered_service
 from plasmatui.operations.runner.node_services import services_of
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.operations.runner.plan_recheck import ANSWER_CONTINUE
 from plasmatui.operations.runner.rollout import Waves, group_into_waves
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.workloads.preview import add_drain_to_plan
@@ -234,6 +234,7 @@ def leave_service_steps(order: MaintenanceOptions, node: str, site: SiteAccess) 
             service=name,
             phase=Phase.DRAIN,
             repeatable=True,
+            leaves=Fact.FRESH,
         )
         for name in _etcd_services_with_vote(node, site)
     ]
@@ -267,7 +268,6 @@ async def run_wait_turn_step(
     """
     work.turns.mark_ready(work.node)
     if had_turn:
-        work.record_as_done_earlier("wait-turn")
         return
     was_held = True
     while was_held:  # the maintenance window may have closed meanwhile
@@ -319,7 +319,7 @@ async def take_out_for_maintenance(
         asks_if_drain_fails: if an optional drain fails, ask the operator whether the node's work may be cut off.
     """
     found, drained = work.site.state(work.node), was_drained_by_user(work.node, work.site)
-    resumed, served = bool(work.history.unreached_steps()), times_entered_service(work.node, work.site.memory)
+    resumed, served = work.history.is_resumed, times_entered_service(work.node, work.site.memory)
     is_cordoned = order.drain or CORDONED_FLAG in found.flags
     flags = (CORDONED_FLAG, DRAINED_FLAG) if drained else (CORDONED_FLAG,) if is_cordoned else ()
     work.record_event(
@@ -412,6 +412,7 @@ async def return_to_service(work: NodeWork, order: MaintenanceOptions, failure: 
 
     This runs `return_to_service_steps`. `failure` says why the maintenance was given up, for a restarted engine.
     """
+    work.facts.forget(Fact.EMPTY, Fact.FRESH)
     if was_drained_by_user(work.node, work.site):
         try:
             if work.committed:  # a boot and an activation start all services

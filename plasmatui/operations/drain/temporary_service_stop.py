@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final
 
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.command import CommandError
+from plasmatui.model.step import Fact
 from plasmatui.operations.backup.transfer_cancellation import CancellableCopy
 from plasmatui.operations.drain.dependent_units import remember_dependents, start_dependents, stopped_dependents
+from plasmatui.operations.drain.still_out_of_service import why_not_stopped
 from plasmatui.operations.runner.errors import NodeFailedError, error_from_command
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
@@ -47,10 +50,13 @@ async def is_unit_running(work: NodeWork, service: Service) -> bool:
         raise error_from_command(error) from None
 
 
-async def stop_service(work: NodeWork, service: Service, last_check: Callable[[], Awaitable[None]]) -> None:
+async def stop_service(
+    work: NodeWork, service: Service, last_check: Callable[[], Awaitable[None]], *, skipped: str = ""
+) -> None:
     """Await `last_check`, and then stop the service, as the step `stop-NAME`.
 
-    The guard is asked for each service, because another service of the node may have just restarted.
+    The guard is asked for each service, because another service of the node may have just restarted. For `skipped`,
+    see `NodeWork.run_change_step`.
 
     Raises: as `NodeWork.run_change_step`.
     """
@@ -67,7 +73,10 @@ async def stop_service(work: NodeWork, service: Service, last_check: Callable[[]
     async def is_stopped() -> bool:
         return not (await read_unit(system_host(work), unit, QUERY_TIMEOUT)).is_running
 
-    await work.run_change_step(f"stop-{service.name}", do, took_effect=is_stopped)
+    why_undone = partial(why_not_stopped, work, unit)
+    await work.run_change_step(
+        f"stop-{service.name}", do, took_effect=is_stopped, why_undone=why_undone, skipped=skipped
+    )
 
 
 async def copy_while_majority_holds(work: NodeWork, service: Service, copying: CancellableCopy) -> None:
@@ -121,14 +130,12 @@ async def start_service(work: NodeWork, service: Service, between: Callable[[], 
         is_running = (await read_unit(system_host(work), unit, QUERY_TIMEOUT)).is_running
         return is_running and not stopped_dependents(work).get(unit)  # starting them twice is harmless
 
+    work.facts.forget(Fact.STOPPED)
     with work.defer_cancel():
         await work.run_change_step(f"start-{service.name}", do, took_effect=is_started)
         if between is not None:
             await between()
-        if work.history.was_done_earlier(f"see-{service.name}"):  # a later fault must not undo finished work
-            work.record_as_done_earlier(f"see-{service.name}")
-        else:
-            await work.run_read_step(f"see-{service.name}", lambda: wait_for_healthy_service(work, service))
+        await work.run_check_step(f"see-{service.name}", lambda: wait_for_healthy_service(work, service))
 
 
 async def wait_for_healthy_service(work: NodeWork, service: Service) -> None:

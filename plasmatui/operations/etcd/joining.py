@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.cluster.raft import STATUS_NEVER_STARTED
 from plasmatui.inventory.inventory import NO_UNIT, Service
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
@@ -51,6 +51,7 @@ def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
                 service=name,
                 phase=Phase.JOIN,
                 repeatable=True,
+                leaves=Fact.LASTING,
             )
         )
         found.append(
@@ -63,6 +64,7 @@ def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
                 effect=Effect.HARMLESS,
                 service=name,
                 repeatable=True,
+                leaves=Fact.LASTING,
             )
         )
     return tuple(found)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.backups.manifest import RaftStateAtBackup
 from plasmatui.inventory.inventory import Service
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.backup.node_data import ServiceData
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
@@ -40,6 +40,7 @@ def backup_steps(service: Service, directory: str, timeout: float) -> tuple[Step
             f"Read the state of {name}'s raft group",
             "POST /v3/maintenance/status",
             COMMAND_TIMEOUT,
+            leaves=Fact.LASTING,
         ),
         Step(
             f"stream-{name}",
@@ -49,6 +50,7 @@ def backup_steps(service: Service, directory: str, timeout: float) -> tuple[Step
             proof="the snapshot matches the SHA-256 at its end",
             effect=Effect.HARMLESS,
             phase=Phase.BACKUP,
+            leaves=Fact.LASTING,
         ),
     )
 

@@ -18,7 +18,7 @@ from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError, ProgramTimeoutError
 from plasmatui.model.evidence import OF_CERTIFICATES
 from plasmatui.model.health import STORAGE_MISSING
-from plasmatui.model.step import Case, Phase, Step
+from plasmatui.model.step import Case, Fact, Phase, Step
 from plasmatui.operations.custom_commands import health_hooks, run_health_hooks
 from plasmatui.operations.health_gate.baseline_from_monitoring import faulty_units, storage_expected_by_monitoring
 from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId, require_same_system_and_boot
@@ -98,7 +98,13 @@ def soak_seconds_of(soak: int, settle: int) -> int:
 def baseline_step() -> Step:
     """Return the step of `record_baseline_health`."""
     command = "GET /health of each, systemctl show '*.service'"
-    return Step("see-before", "Record its health", command, QUERY_TIMEOUT * MAX_BASELINE_SAMPLES + USER_CHECK_TIMEOUT)
+    return Step(
+        "see-before",
+        "Record its health",
+        command,
+        QUERY_TIMEOUT * MAX_BASELINE_SAMPLES + USER_CHECK_TIMEOUT,
+        leaves=Fact.LASTING,
+    )
 
 
 def health_gate_step(id_: str, site: SiteAccess, settle: int, soak: int, *, case: Case | None = None) -> Step:
@@ -113,6 +119,7 @@ def health_gate_step(id_: str, site: SiteAccess, settle: int, soak: int, *, case
         phase=None if case is Case.UNHEALTHY else Phase.CHECK,
         case=case,
         waits=soak,
+        leaves=Fact.LASTING,
     )
 
 
@@ -156,7 +163,7 @@ async def record_baseline_health(work: NodeWork, ignored: tuple[str, ...] = ()) 
     inventory's.
     """
 
-    async def read() -> HealthBaseline | str:
+    async def read() -> HealthBaseline:
         await require_earlier_command_ended(work)
         samples = [await read_health_sample(work.node, work.site)]
         while len(samples) < MAX_BASELINE_SAMPLES and why_not_working(samples[-1]):
@@ -170,16 +177,8 @@ async def record_baseline_health(work: NodeWork, ignored: tuple[str, ...] = ()) 
         health = build_baseline(samples, excused | units_of_optional_storage(storage, presence))
         return msgspec.structs.replace(health, checks=checks, storage=storage)
 
-    found = await work.run_cached_read_step("see-before", read, HealthBaseline | str)
-    health = _parse_legacy_health(found) if isinstance(found, str) else found
+    health = await work.run_cached_read_step("see-before", read, HealthBaseline)
     return msgspec.structs.replace(health, ignored=(*work.site.inventory().policy.ignore_units, *ignored))
-
-
-def _parse_legacy_health(text: str) -> HealthBaseline:
-    """Read the form in which versions up to 0.4.0 stored the health, so that their operations continue."""
-    parts = (part.partition(": ") for part in text.split("; "))
-    fields = {name: [word for word in words.split() if word != "-"] for name, _, words in parts}
-    return msgspec.convert(fields, HealthBaseline)
 
 
 class UnhealthyError(NodeFailedError):

@@ -32,6 +32,7 @@ def plan_steps(order: AddOrder, node: str, site: SiteAccess) -> tuple[Step, ...]
         describe_member_list_requests(site.inventory()),
         CHECK_TIMEOUT,
         phase=Phase.PREPARE,
+        superseded_by=("power-up",),
     )
     rest = provision.provision_steps(ProvisionOrder(order.uefi), node, site)
     return (check, *rest) if raft_groups_that_may_list(node, site) else rest
@@ -66,11 +67,10 @@ async def _with_join_note(plan: NodePlan, site: SiteAccess) -> NodePlan:
     complete_plans=complete_plans,
     verb="wipe",
     needs_unused_node=True,
+    promises=(),
 )
 async def add(work: NodeWork, order: AddOrder) -> None:
     """Add the node to the cluster."""
-    if work.is_planned("check-join") and work.history.was_started_earlier("power-up"):
-        work.record_as_done_earlier("check-join")
-    elif work.is_planned("check-join"):
-        await work.run_read_step("check-join", lambda: check_join(work))
+    if work.is_planned("check-join"):
+        await work.run_check_step("check-join", lambda: check_join(work))
     await provision.provision(work, ProvisionOrder(order.uefi))

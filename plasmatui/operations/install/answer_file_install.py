@@ -29,7 +29,7 @@ from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.failed import POWER_CUT
 from plasmatui.model.node_entry import Node
 from plasmatui.model.operation import NodePlan
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.install import boot_order
@@ -116,6 +116,8 @@ def boot_and_install_steps(installer: Installer, uefi: bool | None, node: str, s
             proof="the installer's report",
             effect=Effect.DESTROYS,
             phase=StepPhase.INSTALL,
+            needs=(Fact.EMPTY, Fact.STOPPED),
+            leaves=Fact.LASTING,
         ),
         boot_order.BOOT_ORDER_STEP,
         Step(
@@ -152,7 +154,6 @@ async def with_answer_file_notes(plan: NodePlan, site: SiteAccess) -> NodePlan:
 async def prepare(work: NodeWork) -> RenderedAnswerFiles:
     """Fill in and check the node's answer files, unless an earlier run has already handed them to the boot service."""
     if work.history.was_done_earlier("run-installer") or _were_answer_files_handed_over(work):
-        work.record_as_done_earlier("check-answers")
         for secret in secrets_in(work.site.inventory().installer_of(work.node)):
             with contextlib.suppress(SecretError):
                 await asyncio.to_thread(secret.reveal)  # so that it is masked in what the installer says
@@ -174,10 +175,7 @@ async def install(work: NodeWork, answer_files: RenderedAnswerFiles, uefi: bool 
     the installer when the node's work ends.
     """
     device = BootDevice(Device.PXE, uefi=uefi)
-    if answer_files.answers is None:
-        for id_ in (*(step.id for step in power_up_steps(device, work.node, work.site)), "wait-request"):
-            work.record_as_done_earlier(id_)
-    else:
+    if answer_files.answers is not None:
         if work.history.was_started_earlier("wait-request"):
             _require_boot_offer(work)  # without it, nothing shows whether the installer has run
         # `replace` has written the new machine's MAC.

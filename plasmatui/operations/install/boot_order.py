@@ -15,7 +15,7 @@ import msgspec
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.command import CommandError
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.nix import boot_order
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.partition_label_clashes import disks_outside_layout
@@ -42,6 +42,8 @@ BOOT_ORDER_STEP: Final = Step(
     30 * COMMAND_TIMEOUT,
     effect=Effect.HARMLESS,
     repeatable=True,
+    leaves=Fact.LASTING,
+    superseded_by=("reboot", "wait-system"),
 )
 _INSTALLER_BOOT_DEVICES: Final = (Device.PXE, Device.HTTP, Device.CD)
 
@@ -89,10 +91,7 @@ async def make_disks_boot_first(
             problems.append(f"If it does not boot its new system, run `plasmatui power cycle {work.node}`.")
         work.save_step_value(BOOT_ORDER_STEP.id, BootOrderOutcome(" ".join(problems), cold))
 
-    if work.history.was_started_earlier("reboot") or work.history.was_started_earlier("wait-system"):
-        work.record_as_done_earlier(BOOT_ORDER_STEP.id)
-    else:
-        await work.run_change_step(BOOT_ORDER_STEP.id, arrange)
+    await work.run_change_step(BOOT_ORDER_STEP.id, arrange)
     unsaved = await asyncio.to_thread(work.site.hosts().host_key_file.site_file_problem)
     # The step has cleared that override, or names it among its problems.
     kept = (each for each in work.record.message.split("; ") if each != PERSISTENT_OVERRIDE_NOTE)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import Stage
 from plasmatui.nix import flake
 from plasmatui.nix.copy_progress import CopyRateMeter, copy_progress_of
@@ -44,6 +44,7 @@ def closure_steps(node: str, site: SiteAccess, *, substitute: bool = False) -> t
             BUILD_TIMEOUT,
             proof="nix prints its store path",
             phase=Phase.BUILD,
+            leaves=Fact.LASTING,
         ),
         Step(
             "copy",
@@ -54,6 +55,7 @@ def closure_steps(node: str, site: SiteAccess, *, substitute: bool = False) -> t
             effect=Effect.HARMLESS,
             phase=Phase.COPY,
             retries=1,
+            leaves=Fact.LASTING,
         ),
     )
 

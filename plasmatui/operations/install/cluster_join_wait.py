@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.etcd import joining as etcd
 from plasmatui.operations.health_gate import wait_for_services
@@ -65,6 +65,7 @@ def join_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
                 effect=Effect.HARMLESS,
                 phase=Phase.JOIN,
                 repeatable=True,
+                leaves=Fact.LASTING,
             )
         )
     if _groups_with_join_unit(groups):

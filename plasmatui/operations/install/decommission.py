@@ -14,12 +14,11 @@ from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import DecommissionOrder, DrainOrder, NodeDisks, NodePlan, Order
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.system import Disk
 from plasmatui.model.words import Lifecycle, Power
 from plasmatui.operations.drain import drain
 from plasmatui.operations.drain.restart_services import restart_services_on_failure
-from plasmatui.operations.install.erase import ERASE_STEP as ERASE
 from plasmatui.operations.install.erase import (
     erase,
     erase_steps,
@@ -45,6 +44,7 @@ FORGET_HOST_KEY_STEP = Step(
     CHECK_TIMEOUT,
     effect=Effect.HARMLESS,
     repeatable=True,
+    leaves=Fact.LASTING,
 )
 
 
@@ -53,7 +53,7 @@ def plan_steps(order: DecommissionOrder, node: str, site: SiteAccess) -> tuple[S
 
     If an earlier run already removed the node from the inventory, only that last step is left.
     """
-    last = edit_inventory_step("Remove it from the inventory")
+    last = edit_inventory_step("Remove it from the inventory", needs=(Fact.OFF,))
     if node not in site.inventory().nodes:
         return (last,)
     return (
@@ -61,7 +61,13 @@ def plan_steps(order: DecommissionOrder, node: str, site: SiteAccess) -> tuple[S
         *(erase_steps(node, site) if order.erase else ()),
         *switch_off_steps(node, site, soft=True),
         FORGET_HOST_KEY_STEP,
-        Step("see-leftovers", "List what remains of it elsewhere: DNS, monitoring, certificates", "-", CHECK_TIMEOUT),
+        Step(
+            "see-leftovers",
+            "List what remains of it elsewhere: DNS, monitoring, certificates",
+            "-",
+            CHECK_TIMEOUT,
+            leaves=Fact.LASTING,
+        ),
         last,
     )
 
@@ -161,6 +167,7 @@ def manual_cleanup_tasks(inventory: Inventory, node: str) -> tuple[str, ...]:
         if order.erase
         else {}
     ),
+    promises=(),
 )
 async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     """Take a node out of the site for good.
@@ -179,6 +186,7 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
             # Even if the erase fails, it is no longer in service.
             work.record_event(LifecycleChanged(Lifecycle.RETIRED))
             await erase(work, confirmed)
+            work.facts.forget(Fact.EMPTY, Fact.STOPPED, Fact.NO_MEMBER)
         await switch_off(work, soft=True)
         await work.run_change_step(FORGET_HOST_KEY_STEP.id, lambda: site.hosts().host_key_file.remove(node))
         await work.run_cached_read_step("see-leftovers", lambda: _log_cleanup_tasks(work), str)
@@ -195,21 +203,14 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
 
 
 async def _leave_cluster(work: NodeWork) -> None:
-    # Its system no longer runs.
-    if work.history.was_started_earlier("power-up") or work.history.was_started_earlier(ERASE):
-        for step in _leave_cluster_steps(work.node, work.site):
-            if step.effect is not Effect.STARTS_SERVICE:
-                work.record_as_done_earlier(step.id)
-    elif idle := await work.run_read_step("see-state", lambda: _why_no_drain_needed(work)):
-        _skip_drain(work, idle)
+    if work.history.steps_with_effect(Effect.DESTROYS):  # it has no system any more
+        return
+    idle = await work.run_read_step("see-state", lambda: _why_no_drain_needed(work))
+    if not idle and work.history.steps_with_effect(Effect.STOPS_MACHINE):
+        idle = "was stopped by this operation"
+    async with restart_services_on_failure(work):
+        await drain.take_out_of_service(work, skipped=idle and f"the machine {idle}")
         await leave_groups(work)
-    else:
-        if not work.history.was_started_earlier("power-off"):  # it may have booted since its drain was skipped
-            drain_ids = (step.id for step in drain.drain_steps(DrainOrder(), work.node, work.site))
-            work.history.forget(*(id_ for id_ in drain_ids if not work.history.was_started_earlier(id_)))
-        async with restart_services_on_failure(work):
-            await drain.take_out_of_service(work)
-            await leave_groups(work)
 
 
 async def _log_cleanup_tasks(work: NodeWork) -> str:
@@ -233,9 +234,3 @@ async def _why_no_drain_needed(work: NodeWork) -> str:
     if why:
         work.log(f"{work.node} {why}: there is nothing to drain")
     return why
-
-
-def _skip_drain(work: NodeWork, why: str) -> None:
-    for step in drain.drain_steps(DrainOrder(), work.node, work.site):
-        if step.effect is not Effect.STARTS_SERVICE:
-            work.skip_step(step.id, f"the machine {why}")

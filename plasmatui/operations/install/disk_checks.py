@@ -84,6 +84,12 @@ async def check_installer(work: NodeWork) -> None:
     await _check_installer(work.node, running_installer_host(work), work.site)
 
 
+async def why_not_in_installer(work: NodeWork) -> str:
+    """Read `Fact.IN_INSTALLER`. After a kexec, the old system has the installer's host key."""
+    ran = await run_with_retries(running_installer_host(work), OS_RELEASE_ARGV, timeout=COMMAND_TIMEOUT)
+    return "" if is_nixos_installer(ran.out.decode(errors="replace")) else "it is no longer running its installer"
+
+
 async def _check_installer(node: str, host: Host, site: SiteAccess) -> None:
     ran = await run_with_retries(host, OS_RELEASE_ARGV, timeout=COMMAND_TIMEOUT)
     text = ran.out.decode(errors="replace")

@@ -13,7 +13,7 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import SystemHeld
 from plasmatui.model.operation import NodeDisks, NodePlan
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.system import Disk
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.disks import erasing
@@ -32,6 +32,7 @@ from plasmatui.operations.install.disk_checks import (
     check_installer,
     read_disks,
     unstable_names_question,
+    why_not_in_installer,
 )
 from plasmatui.operations.power.boot import (
     boot_to_installer,
@@ -79,8 +80,6 @@ class EraseSummary(msgspec.Struct, frozen=True):
 
     @property
     def outcome(self) -> str:
-        if not self.erased:  # an older version has begun the erase
-            return "retired; the audit names the erased disks"
         count = len(self.erased) + len(self.rest)
         return f"retired, and {len(self.rest)} of {count} disks NOT erased" if self.rest else "erased and retired"
 
@@ -99,6 +98,8 @@ def erase_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
             "Check that the node is running a NixOS installer",
             f"ssh {node} (installer) cat /etc/os-release",
             CHECK_TIMEOUT,
+            repeatable=True,
+            leaves=Fact.IN_INSTALLER,
         ),
         Step(
             "check-disks",
@@ -116,6 +117,8 @@ def erase_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
             effect=Effect.DESTROYS,
             phase=Phase.ERASE,
             guarded=False,
+            needs=(Fact.IN_INSTALLER,),
+            leaves=Fact.LASTING,
         ),
     )
 
@@ -187,18 +190,17 @@ async def erase(work: NodeWork, confirmed: NodeDisks) -> None:
     tasks: tuple[EraseTask, ...] = ()
     if work.history.was_started_earlier(ERASE_STEP):
         account = erase_summary_of(work)
-        for step in erase_steps(work.node, work.site)[:-1]:
-            work.record_as_done_earlier(step.id)
     else:
         await boot_to_installer(work, installer_boot_device(None, ""))
-        await work.run_read_step("check-installer", lambda: check_installer(work))
+        await work.run_check_step(
+            "check-installer", lambda: check_installer(work), why_undone=lambda: why_not_in_installer(work)
+        )
         tasks, account = await work.run_read_step("check-disks", lambda: _prepare_erase_tasks(work, confirmed))
     cancelled = asyncio.Event()
 
     async def run() -> None:
         if not tasks:
             raise _unknown_outcome_error(work, "the engine was restarted as the erase ended")
-        await check_installer(work)  # a question may have waited for days
         if cancelled.is_set():
             raise NodeCancelledError("cancelled, and nothing was erased. The node is still running its installer")
         work.record_event(SystemHeld(holds=False))

@@ -15,7 +15,7 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import InstallOrder, NodeDisks, NodePlan, Order
-from plasmatui.model.step import Phase, Step
+from plasmatui.model.step import Fact, Phase, Step
 from plasmatui.model.system import Disk
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.nix.disks import disks as nix_disks
@@ -31,6 +31,7 @@ from plasmatui.operations.install.disk_checks import (
     check_other_disks,
     disks_from_installer,
     read_disks,
+    why_not_in_installer,
 )
 from plasmatui.operations.install.generated_node_files import (
     add_node_files_to_locked_flake,
@@ -51,7 +52,7 @@ from plasmatui.operations.install.kexec import RunningSystem, kexec_steps, start
 from plasmatui.operations.install.lockout_check import check_reachable, lockout_notes
 from plasmatui.operations.install.new_system_check import verify_system_steps, wait_for_new_system
 from plasmatui.operations.install.nix_calls import BUILD_TIMEOUT, NixProgressLine, NixRunner
-from plasmatui.operations.install.nixos_anywhere import NixosAnywhereRunner, nixos_anywhere_steps
+from plasmatui.operations.install.nixos_anywhere import NixosAnywhereRunner, has_left_installer, nixos_anywhere_steps
 from plasmatui.operations.install.prerequisites import (
     RunningOs,
     check_login,
@@ -136,6 +137,8 @@ def install_steps(node: str, site: SiteAccess, *, kexec: bool = False) -> tuple[
             CHECK_TIMEOUT,
             proof="it says VARIANT_ID=installer",
             phase=Phase.PREPARE,
+            repeatable=True,
+            leaves=Fact.IN_INSTALLER,
         ),
         Step(
             "check-disks",
@@ -250,6 +253,7 @@ class PreparedInstall:
     preflight=check_running_installer,
     verb="wipe",
     needs_unused_node=True,
+    promises=(),
 )
 async def install(work: NodeWork, order: InstallOrder) -> None:
     """Install the node."""
@@ -334,15 +338,14 @@ async def install_prepared(work: NodeWork, prepared: PreparedInstall, confirmed:
             that may change at a reboot.
     """
     unchanged_disks: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
-    if work.history.was_started_earlier("reboot"):
-        for id_ in ("check-installer", "check-disks", "check-hardware"):
-            work.record_as_done_earlier(id_)
-        disks: tuple[nix_disks.Disk, ...] = ()
-    else:
+    disks: tuple[nix_disks.Disk, ...] = ()
+    if not has_left_installer(work):
         wiped = work.history.was_done_earlier("disko")
         if wiped or not work.site.state(work.node).holds_system:  # a system counts until its wipe begins
             work.record_event(LifecycleChanged(Lifecycle.DEPLOYING))
-        await work.run_read_step("check-installer", lambda: _check_installer(work))
+        await work.run_check_step(
+            "check-installer", lambda: _check_installer(work), why_undone=lambda: why_not_in_installer(work)
+        )
         layout = prepared.configuration.layout
 
         async def check() -> tuple[LayoutDisksSnapshot, tuple[nix_disks.Disk, ...]]:
@@ -351,7 +354,7 @@ async def install_prepared(work: NodeWork, prepared: PreparedInstall, confirmed:
             )
 
         checked, disks = await work.run_read_step("check-disks", check)
-        unchanged_disks = work.require_precondition(lambda: why_disks_differ(work, layout, checked), has_waited=True)
+        unchanged_disks = work.require_precondition(lambda: why_disks_differ(work, layout, checked), is_seen=False)
         work.log("disks: " + "; ".join(disk.title for disk in disks))
         prepared = await _adapt_to_hardware(work, prepared, disks)
     await network_trial.try_network(work, prepared.configuration)
@@ -382,10 +385,7 @@ async def _adapt_to_hardware(
     Also write what else was learned about the machine during the boot. Check that the system can boot, and rebuild it
     if the configuration has changed.
     """
-    # Begun by 0.1.0.
-    without = work.history.was_started_earlier("install") and not work.history.was_started_earlier("check-hardware")
-    if work.history.was_done_earlier("install") or without:
-        work.record_as_done_earlier("check-hardware")
+    if work.history.was_done_earlier("install"):
         return prepared
 
     async def fit() -> PreparedInstall:

@@ -12,7 +12,7 @@ import msgspec
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.inventory.text.splice import EditError
 from plasmatui.model.operation import NodePlan
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import InventoryEdit, SiteAccess
@@ -22,7 +22,7 @@ EDIT_TIMEOUT = 60.0
 EDIT_INVENTORY_STEP = "edit-inventory"
 
 
-def edit_inventory_step(text: str) -> Step:
+def edit_inventory_step(text: str, needs: tuple[Fact, ...] = ()) -> Step:
     """Return the plan step that edits the inventory file, with `text` as its description."""
     return Step(
         EDIT_INVENTORY_STEP,
@@ -32,6 +32,8 @@ def edit_inventory_step(text: str) -> Step:
         proof="the file",
         effect=Effect.EDITS_INVENTORY,
         repeatable=True,
+        needs=needs,
+        leaves=Fact.LASTING,
     )
 
 

@@ -13,7 +13,7 @@ import msgspec
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Stage
 from plasmatui.nix.disks.disks import Disk
@@ -66,6 +66,7 @@ def kexec_steps(node: str) -> tuple[Step, ...]:
             f"ssh {node} ip -json address; cat /etc/ssh/ssh_host_TYPE_key.pub",
             COMMAND_TIMEOUT,
             phase=StepPhase.BOOT,
+            leaves=Fact.LASTING,
         ),
         Step(
             "kexec",
@@ -74,6 +75,8 @@ def kexec_steps(node: str) -> tuple[Step, ...]:
             KEXEC_TIMEOUT,
             proof="the installer answers with the host key of the old system",
             effect=Effect.STOPS_MACHINE,
+            needs=(),
+            leaves=Fact.LASTING,
         ),
     )
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui.model.command import CommandError
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.nix import network_trial
 from plasmatui.nix.install_configuration import Configuration
 from plasmatui.nix.network_trial import TRIAL_SECONDS, TrialState, trial_argv
@@ -52,6 +52,8 @@ TRY_NETWORK_STEP: Final = Step(
     proof="a new SSH login succeeds through that network",
     effect=Effect.HARMLESS,
     repeatable=True,
+    leaves=Fact.LASTING,
+    superseded_by=("disko",),
 )
 
 _NOTHING_WIPED_TEXT: Final = (
@@ -206,13 +208,7 @@ async def try_network(work: NodeWork, configuration: Configuration) -> None:
     Raises:
         NodeFailedError: "install-unreachable". NodeCancelledError: the operation was cancelled.
     """
-    if not work.is_planned(TRY_NETWORK_STEP.id):
-        return
-    if work.history.was_started_earlier("disko"):
-        if work.history.was_done_earlier(TRY_NETWORK_STEP.id):
-            work.record_as_done_earlier(TRY_NETWORK_STEP.id)
-        else:
-            work.skip_step(TRY_NETWORK_STEP.id, "the wipe has already started")
+    if not work.is_planned(TRY_NETWORK_STEP.id) or work.history.is_superseded(TRY_NETWORK_STEP):
         return
     work.history.forget(TRY_NETWORK_STEP.id)  # this run has evaluated the system again, perhaps with another network
     trial = NetworkTrial(running_installer_host(work), work.show_progress)

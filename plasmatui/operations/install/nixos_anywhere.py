@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from plasmatui.model.event import LifecycleChanged
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Power, Stage
 from plasmatui.nix.disks.disks import Disk
@@ -88,6 +88,8 @@ def nixos_anywhere_steps(node: str) -> tuple[Step, ...]:
             proof="nixos-anywhere reports that this phase has finished",
             effect=Effect.DESTROYS,
             phase=StepPhase.WIPE,
+            needs=(Fact.IN_INSTALLER,),
+            leaves=Fact.LASTING,
         ),
         Step(
             "mount",
@@ -95,6 +97,7 @@ def nixos_anywhere_steps(node: str) -> tuple[Step, ...]:
             call.format("disko (mountScript)"),
             DISKO_TIMEOUT,
             effect=Effect.HARMLESS,
+            leaves=Fact.LASTING,
         ),
         Step(
             "install",
@@ -106,6 +109,7 @@ def nixos_anywhere_steps(node: str) -> tuple[Step, ...]:
             effect=Effect.HARMLESS,
             phase=StepPhase.INSTALL,
             retries=1,
+            leaves=Fact.LASTING,
         ),
         boot_order.BOOT_ORDER_STEP,
         Step(
@@ -118,8 +122,15 @@ def nixos_anywhere_steps(node: str) -> tuple[Step, ...]:
             effect=Effect.STOPS_MACHINE,
             phase=StepPhase.REBOOT,
             guarded=False,
+            needs=(),
+            leaves=Fact.LASTING,
         ),
     )
+
+
+def has_left_installer(work: NodeWork) -> bool:
+    """Whether the reboot into the new system has begun, so that the steps in the installer are history."""
+    return work.history.was_started_earlier("reboot")
 
 
 @dataclass
@@ -153,11 +164,7 @@ class NixosAnywhereRunner:
     async def mount(self) -> None:
         """Mount the new root again after a restart of the installer."""
         work = self.work
-        if (
-            work.history.was_started_earlier("reboot")
-            or work.history.was_done_earlier("install")
-            or not work.history.was_started_earlier("disko")
-        ):
+        if work.history.was_done_earlier("install") or not work.history.was_started_earlier("disko"):
             work.skip_step("mount", "the new root is mounted")
             return
         if await self._read_root_mount():

@@ -11,7 +11,6 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from plasmatui.inventory.inventory import CLUSTER_KINDS
-from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import DrainOrder, NodePlan, Order, ProvisionOrder, ReprovisionOrder
 from plasmatui.model.step import Effect, Step
 from plasmatui.model.system import Disk
@@ -27,6 +26,7 @@ from plasmatui.operations.install.disk_checks import disks_from_running_system, 
 from plasmatui.operations.install.failure_before_wipe import restore_state_unless_wiped
 from plasmatui.operations.install.hardware import running_hardware_note
 from plasmatui.operations.install.new_system_check import verify_system_steps, wait_for_new_system
+from plasmatui.operations.install.nixos_anywhere import has_left_installer
 from plasmatui.operations.install.prerequisites import RunningOs, check_prerequisites
 from plasmatui.operations.kind import implements
 from plasmatui.operations.members.raft_removal import leave_groups, leave_steps
@@ -207,6 +207,7 @@ def _inventory_disks(node: str, site: SiteAccess) -> tuple[Disk, ...]:
     complete_plans=complete_plans,
     verb="wipe",
     needs_unused_node=True,
+    promises=(),
 )
 async def provision(work: NodeWork, order: ProvisionOrder) -> None:
     """Provision the node and let it join the cluster.
@@ -237,10 +238,7 @@ async def boot_and_install(work: NodeWork, order: ProvisionOrder, prepared: Prep
 
 
 async def _boot(work: NodeWork, order: ProvisionOrder) -> None:
-    if work.history.was_started_earlier("reboot"):
-        for step in (*power_up_steps(BootDevice(Device.PXE), work.node, work.site), *installer_wait_steps(work.node)):
-            work.record_as_done_earlier(step.id)
-    else:
+    if not has_left_installer(work):
         await boot_to_installer(work, installer_boot_device(order.uefi, order.image))
 
 
@@ -253,6 +251,7 @@ async def _boot(work: NodeWork, order: ProvisionOrder) -> None:
     complete_plans=complete_reprovision_plans,
     verb="wipe",
     absence=RaftAbsence.REJOINS,
+    promises=(),
 )
 async def reprovision(work: NodeWork, order: ReprovisionOrder) -> None:
     """Remove the node from the cluster and install it as a new member.
@@ -262,11 +261,7 @@ async def reprovision(work: NodeWork, order: ReprovisionOrder) -> None:
     prepared = await prepare(work)
     await work.check_records_writable()
     with restore_state_unless_wiped(work):
-        if work.history.steps_with_effect(Effect.DESTROYS):  # a drained node would count as holding a system
-            for step in (*drain_steps(DrainOrder(), work.node, work.site), *leave_steps(work.node, work.site)):
-                if step.effect is not Effect.STARTS_SERVICE:
-                    work.record_as_done_earlier(step.id)
-        else:
+        if not work.history.steps_with_effect(Effect.DESTROYS):  # a drained node would count as holding a system
             async with restart_services_on_failure(work):
                 await take_out_of_service(work)
                 await leave_groups(work)

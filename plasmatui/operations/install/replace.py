@@ -16,7 +16,8 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOrder
-from plasmatui.model.step import Step
+from plasmatui.model.step import Fact, Step
+from plasmatui.operations.drain.still_out_of_service import why_system_is_up
 from plasmatui.operations.install import provision
 from plasmatui.operations.install.bootstrap_or_join import join_note
 from plasmatui.operations.install.failure_before_wipe import restore_state_unless_wiped
@@ -68,6 +69,8 @@ def plan_steps(order: ReplaceOrder, node: str, site: SiteAccess) -> tuple[Step, 
             "Check that the BMC of the machine answers",
             site.bmcs.describe_call(node, "power"),
             BMC_STEP_TIMEOUT,
+            repeatable=True,
+            leaves=Fact.STOPPED,
         ),
         *rest,
     )
@@ -134,6 +137,7 @@ async def _complete_plan(order: ReplaceOrder, plan: NodePlan, site: SiteAccess) 
     verb="wipe",
     absence=RaftAbsence.REJOINS,
     allows_new_hardware=True,
+    promises=(),
 )
 async def replace(work: NodeWork, order: ReplaceOrder) -> None:
     """Replace the dead node with another machine, or reinstall the same one."""
@@ -147,17 +151,16 @@ async def replace(work: NodeWork, order: ReplaceOrder) -> None:
 async def _replace(work: NodeWork, order: ReplaceOrder) -> None:
     prepared = await provision.prepare(work)
     leaving = (f"leave-{group}" for group in raft_groups_that_may_list(work.node, work.site))
-    if any(map(work.history.was_started_earlier, (*leaving, EDIT_INVENTORY_STEP, "see-bmc"))):
-        for id_ in filter(work.is_planned, ("see-out", "power-off", "see-off")):
-            work.record_as_done_earlier(id_)
-    else:
+    # From then on, the BMC may be that of the new machine.
+    if not any(map(work.history.was_started_earlier, (*leaving, EDIT_INVENTORY_STEP, "see-bmc"))):
         if work.is_planned("see-out"):
             await work.run_read_step("see-out", lambda: check_node_is_lost(work))
         await switch_off(work, soft=False)
     await leave_groups(work)
+    work.facts.forget(Fact.OFF)
     if _has_new_addresses(order):
         await run_inventory_edit(work, _address_edit(order, work.node))
-    await work.run_read_step("see-bmc", lambda: _wait_for_bmc(work))
+    await work.run_check_step("see-bmc", lambda: _wait_for_bmc(work), why_undone=lambda: why_system_is_up(work))
     await provision.boot_and_install(work, ProvisionOrder(order.uefi), prepared)
     work.update_record(after="replaced: voter" if voting_groups_of(work.node, work.site) else "replaced")
 

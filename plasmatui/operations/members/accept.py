@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from plasmatui.model.identity import FINDING
 from plasmatui.model.operation import NodePlan, Order
 from plasmatui.model.orders.members import AcceptOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.interfaces import IdentityCheckDepth
@@ -24,7 +24,13 @@ def plan_steps(order: AcceptOrder, node: str, site: SiteAccess) -> tuple[Step, .
     text = "Read its BMC and its system again, and remember them as this node"
     return (
         Step(
-            "accept", text, f"accept the identity of {node}", ACCEPT_TIMEOUT, effect=Effect.HARMLESS, phase=Phase.CHANGE
+            "accept",
+            text,
+            f"accept the identity of {node}",
+            ACCEPT_TIMEOUT,
+            effect=Effect.HARMLESS,
+            phase=Phase.CHANGE,
+            leaves=Fact.LASTING,
         ),
     )
 
@@ -59,7 +65,7 @@ def new_hardware_advice(node: str, site: SiteAccess, *, accepted: bool = False) 
     )
 
 
-@implements(AcceptOrder, plan_steps, needs_bmc=False, is_resumable=False, complete_plans=complete_plans)
+@implements(AcceptOrder, plan_steps, needs_bmc=False, is_resumable=False, complete_plans=complete_plans, promises=())
 async def accept(work: NodeWork, order: AcceptOrder) -> None:
     """Read the machine's identity again, and store it as this node's. Fail if a proven mismatch remains."""
     identities = work.site.identities

@@ -7,12 +7,13 @@ from functools import partial
 import msgspec
 
 from plasmatui.cluster.request_descriptions import describe_member_removal
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_services import raft_groups_that_may_list
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.step_facts import UnreadableFactError
 
 LEAVE_TIMEOUT = 120.0
 POLL_INTERVAL = 1.0
@@ -33,6 +34,9 @@ def leave_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
             effect=Effect.LEAVES_GROUP,
             service=group,
             phase=Phase.LEAVE,
+            repeatable=True,
+            needs=(Fact.EMPTY, Fact.STOPPED, Fact.OFF),
+            leaves=Fact.NO_MEMBER,
         )
         for group in raft_groups_that_may_list(node, site)
     )
@@ -43,7 +47,10 @@ async def leave_groups(work: NodeWork) -> None:
     """Remove the node from each raft group that may list it."""
     for group in raft_groups_that_may_list(work.node, work.site):
         await work.run_change_step(
-            f"leave-{group}", partial(_leave_group, work, group), took_effect=partial(_has_left_group, work, group)
+            f"leave-{group}",
+            partial(_leave_group, work, group),
+            took_effect=partial(_has_left_group, work, group),
+            why_undone=partial(_why_member_again, work, group),
         )
 
 
@@ -52,6 +59,16 @@ async def _has_left_group(work: NodeWork, name: str) -> bool:
 
     group = await read_raft_group(work.site.cluster(), name)
     return group.is_readable and group.member_on_node(work.node) is None
+
+
+async def _why_member_again(work: NodeWork, name: str) -> str:
+    """Read `Fact.NO_MEMBER`."""
+    from plasmatui.cluster.members import read_raft_group
+
+    group = await read_raft_group(work.site.cluster(), name)
+    if not group.is_readable and not work.is_guard_overridden:
+        raise UnreadableFactError(f"the members of {name} cannot be read")
+    return "" if group.member_on_node(work.node) is None else f"it has joined {name} again"
 
 
 async def _leave_group(work: NodeWork, name: str) -> None:

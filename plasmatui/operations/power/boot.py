@@ -17,7 +17,7 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BootOrder, NodePlan, Order
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import ConsoleStatus, Power, PowerAction, Stage, StepResult, without_node
 from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, is_nixos_installer
 from plasmatui.operations.kind import implements
@@ -53,7 +53,12 @@ from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCan
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.operations.runner.ssh import running_installer_host, system_host
+from plasmatui.operations.runner.ssh import (
+    OS_RELEASE_TIMEOUT,
+    is_installed_system_up,
+    running_installer_host,
+    system_host,
+)
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT, POWER_CYCLE_TIMEOUT
 from plasmatui.pxe.iso.location import has_virtual_cd, iso_url_path
 
@@ -71,7 +76,6 @@ INSTALLER_SSH_TIMEOUT = 240.0
 HOST_KEY_TIMEOUT = 25.0
 """Seconds to wait for the installer's SSH host key on the console, before the operator is asked to confirm the key."""
 
-OS_RELEASE_TIMEOUT = 10.0
 
 CONSOLE_RECONNECT_TIMEOUT = 180.0
 """Seconds to wait for a lost serial console to reconnect. This covers two minutes of an unresponsive BMC, and the
@@ -126,12 +130,14 @@ def power_up_steps(boot: BootDevice, node: str, site: SiteAccess) -> tuple[Step,
             effect=Effect.STOPS_MACHINE,
             phase=Phase.BOOT,
             repeatable=True,
+            needs=(Fact.EMPTY, Fact.STOPPED, Fact.NO_MEMBER, Fact.FRESH),
+            leaves=Fact.LASTING,
         )
         return (step,)
     describe = site.bmcs.describe_call
     return (
         *boot_override_steps(boot, node, site),
-        Step("read-power", "Read the power state", describe(node, "power"), BMC_CALL_TIMEOUT),
+        Step("read-power", "Read the power state", describe(node, "power"), BMC_CALL_TIMEOUT, leaves=Fact.FRESH),
         Step(
             "power-up",
             "Power it on, or power-cycle it if it is already on",
@@ -141,6 +147,8 @@ def power_up_steps(boot: BootDevice, node: str, site: SiteAccess) -> tuple[Step,
             precondition="the BMC reports the boot device as set, or cannot report it",
             proof="a new boot has started",
             effect=Effect.STOPS_MACHINE,
+            needs=(Fact.EMPTY, Fact.STOPPED, Fact.NO_MEMBER, Fact.FRESH),
+            leaves=Fact.LASTING,
         ),
         wait_power_on_step(describe(node, "power")),
     )
@@ -188,6 +196,7 @@ async def complete_plans(
     complete_plans=complete_plans,
     is_powered_by_hand=is_powered_by_hand,
     overrides_for_options=lambda order: {"revives_node": order.disk},
+    promises=(),
 )
 async def boot(work: NodeWork, order: BootOrder) -> None:
     """Boot the node and watch it come up."""
@@ -246,11 +255,7 @@ async def _power_up_by_bmc(work: NodeWork, boot_device: BootDevice, *, is_resume
         return msgspec.structs.replace(boot_device, image=url)
 
     note = ""
-    if is_resumed:  # the earlier boot has used up the override
-        for id_ in ("read-boot", "set-boot", "verify-boot"):
-            work.record_as_done_earlier(id_)
-    else:
-        work.history.forget("set-boot")  # a boot may have used it up since, or an earlier engine ejected the ISO
+    if not is_resumed:  # else the earlier boot has used up the override
         note = await set_and_verify_override(work, await prepare_boot_device(), lambda **_: None, restarts=True)
         if note == PERSISTENT_OVERRIDE_NOTE and own_iso:
             note = ""  # the override is cleared when the ISO is ejected
@@ -258,7 +263,13 @@ async def _power_up_by_bmc(work: NodeWork, boot_device: BootDevice, *, is_resume
             work.log(note)
         if note == PERSISTENT_OVERRIDE_NOTE:
             work.add_to_message(note)
-    before = await work.run_read_step("read-power", lambda: work.controller().power())
+    before = Power.UNKNOWN
+
+    async def read_power() -> None:
+        nonlocal before
+        before = await work.controller().power()
+
+    await work.run_read_step("read-power", read_power)
     if not work.record.before:
         work.update_record(before=str(before))
 
@@ -354,6 +365,8 @@ async def _wait_for_installer_login(work: NodeWork, learner: AddressLearner) -> 
     Without a console, nothing else shows that the firmware has gone on to the disk.
     """
     if not await _wait_for_trusted_ssh(work, learner):
+        if await is_installed_system_up(work):  # somebody has brought it back, so it is not booted again
+            raise NodeFailedError(WRONG_BOOT_ERROR, f"{work.node} is running its own system, and not the installer")
         return False
     boot = _boot_after_power_up(work)
     if (boot is None or boot.outcome != "installer-up") and await _runs_installed_system(work):

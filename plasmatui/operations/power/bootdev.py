@@ -14,7 +14,7 @@ from plasmatui.model.event import BootDeviceSeen, FindingCleared, FindingRaised
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.operation import BootDeviceOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import implements
 from plasmatui.operations.power import virtual_cd
@@ -58,7 +58,15 @@ def boot_override_steps(boot: BootDevice, node: str, site: SiteAccess) -> tuple[
     set_ = f"Set the boot device to {_describe_for_plan(boot)}"
     return (
         Step("read-boot", "Read the boot device", read, BMC_CALL_TIMEOUT, phase=Phase.BOOT),
-        Step("set-boot", set_, site.bmcs.describe_call(node, boot), timeout, effect=Effect.HARMLESS, repeatable=True),
+        Step(
+            "set-boot",
+            set_,
+            site.bmcs.describe_call(node, boot),
+            timeout,
+            effect=Effect.HARMLESS,
+            repeatable=True,
+            leaves=Fact.FRESH,
+        ),
         Step("verify-boot", "Read it back and compare", read, BMC_CALL_TIMEOUT),
     )
 
@@ -83,7 +91,7 @@ def with_firmware_mode(boot: BootDevice, node: str, site: SiteAccess) -> BootDev
     return msgspec.structs.replace(boot, uefi=bmc.firmware == "uefi")
 
 
-@implements(BootDeviceOrder, plan_steps, confirmation_level=confirmation_level, is_resumable=False)
+@implements(BootDeviceOrder, plan_steps, confirmation_level=confirmation_level, is_resumable=False, promises=())
 async def set_boot_device(work: NodeWork, order: BootDeviceOrder) -> None:
     """Set the override and read it back. If the BMC cannot report it, it stays unverified, which is not a failure."""
     work.update_record(message=await set_and_verify_override(work, order.boot, work.update_record))

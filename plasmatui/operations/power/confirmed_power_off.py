@@ -5,10 +5,11 @@ Its BMC or the operator must confirm that it is off, so that it cannot return to
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import Power, PowerAction, StepResult, without_node
 from plasmatui.operations.power.power import POWER_OFF_TIMEOUT, SOFT_OFF_TIMEOUT
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError
@@ -39,12 +40,16 @@ def switch_off_steps(node: str, site: SiteAccess, *, soft: bool) -> tuple[Step, 
             proof="the BMC reports off",
             effect=Effect.STOPS_MACHINE,
             phase=Phase.POWER,
+            needs=(Fact.EMPTY, Fact.STOPPED, Fact.NO_MEMBER),
+            leaves=Fact.LASTING,
         ),
         Step(
             "see-off",
             "Check that the node is off, or ask you to confirm that if its BMC cannot tell",
             _describe_bmc_call(node, site, "power"),
             CONFIRM_OFF_TIMEOUT,
+            repeatable=True,
+            leaves=Fact.OFF,
         ),
     )
 
@@ -67,7 +72,20 @@ async def switch_off(work: NodeWork, *, soft: bool) -> None:
     )
     if unsent:
         work.correct_last_step(StepResult.SKIPPED, f"not switched off: {without_node(unsent[0], work.node)}")
-    await work.run_read_step("see-off", lambda: _confirm_off(work))
+    is_vouched_for = False
+
+    async def confirm() -> None:
+        nonlocal is_vouched_for
+        is_vouched_for = not await _confirm_off(work)
+
+    async def why_not_off() -> str:
+        # A machine that is unplugged to be replaced has no BMC any more.
+        with contextlib.suppress(BmcError):
+            if not is_vouched_for and await work.controller().power() is Power.ON:
+                return "it has been powered on again"
+        return ""
+
+    await work.run_check_step("see-off", confirm, why_undone=why_not_off)
 
 
 async def _send_power_off(work: NodeWork, soft: bool, on_unsent: Callable[[str], None]) -> None:
@@ -106,11 +124,12 @@ async def _is_off(work: NodeWork) -> bool:
         return False
 
 
-async def _confirm_off(work: NodeWork) -> None:
+async def _confirm_off(work: NodeWork) -> bool:
+    """Return True if the BMC says that the machine is off, and False if only a person does."""
     try:
         power = await work.controller().power()
         if power is Power.OFF:
-            return
+            return True
         why = f"{work.node}: its BMC says that it is {power}"
     except BmcError as error:
         why = error.message
@@ -123,3 +142,4 @@ async def _confirm_off(work: NodeWork) -> None:
         if any(step.result is StepResult.DONE for step in work.history.steps_with_effect(Effect.LEAVES_GROUP)):
             text += ", but it has left its raft groups. To finish, repeat the command"
         raise NodeCancelledError(text)
+    return False

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from plasmatui.model.event import IdentifySeen
 from plasmatui.model.operation import IdentifyOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -24,11 +24,12 @@ def plan_steps(order: IdentifyOrder, node: str, site: SiteAccess) -> tuple[Step,
             BMC_CALL_TIMEOUT,
             effect=Effect.HARMLESS,
             phase=Phase.CHANGE,
+            leaves=Fact.LASTING,
         ),
     )
 
 
-@implements(IdentifyOrder, plan_steps, is_resumable=False)
+@implements(IdentifyOrder, plan_steps, is_resumable=False, promises=())
 async def identify(work: NodeWork, order: IdentifyOrder) -> None:
     """Switch the identify light on or off.
 

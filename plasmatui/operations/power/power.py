@@ -11,7 +11,7 @@ from plasmatui.bmc.controller import BmcError, InPostError
 from plasmatui.bmc.emulated_power_cycle import switch_off_and_on
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.operation import PowerOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.operations.kind import FinalState, implements
 from plasmatui.operations.power import virtual_cd
@@ -77,6 +77,8 @@ def plan_steps(order: PowerOrder, node: str, site: SiteAccess) -> tuple[Step, ..
         delayed=True,
         effect=effect,
         phase=Phase.POWER,
+        needs=(),
+        leaves=Fact.LASTING,
     )
     waits = {
         PowerAction.ON: (wait_power_on_step(ask),),
@@ -143,6 +145,8 @@ def _final_state(order: PowerOrder) -> FinalState:
     is_resumable=False,
     is_urgent=True,
     final_state=_final_state,
+    promises=(),
+    is_repair=True,
 )
 async def change_power(work: NodeWork, order: PowerOrder) -> None:
     """Read the power, send the command, and wait until the BMC reports the wanted state."""

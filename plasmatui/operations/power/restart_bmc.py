@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.operation import RestartBmcOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
@@ -35,6 +35,7 @@ def plan_steps(order: RestartBmcOrder, node: str, site: SiteAccess) -> tuple[Ste
             BMC_CALL_TIMEOUT,
             effect=Effect.HARMLESS,
             phase=Phase.REBOOT,
+            leaves=Fact.LASTING,
         ),
         Step(
             "wait-bmc", "Wait until the BMC answers again", site.bmcs.describe_call(node, "power"), BMC_RETURN_TIMEOUT
@@ -42,7 +43,7 @@ def plan_steps(order: RestartBmcOrder, node: str, site: SiteAccess) -> tuple[Ste
     )
 
 
-@implements(RestartBmcOrder, plan_steps, is_resumable=False)
+@implements(RestartBmcOrder, plan_steps, is_resumable=False, promises=())
 async def restart_bmc(work: NodeWork, order: RestartBmcOrder) -> None:
     """Restart the BMC, and wait until it answers."""
     await work.run_change_step("restart-bmc", lambda: work.controller().restart())

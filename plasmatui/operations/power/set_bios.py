@@ -11,7 +11,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.model.bios import Bios, same_value
 from plasmatui.model.operation import NodePlan
 from plasmatui.model.orders.bmc import SetBiosOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner import bmc_canary
@@ -49,6 +49,7 @@ def plan_steps(order: SetBiosOrder, node: str, site: SiteAccess) -> tuple[Step, 
             2 * BMC_CALL_TIMEOUT,
             effect=Effect.HARMLESS,
             phase=Phase.CHANGE,
+            leaves=Fact.LASTING,
         ),
         Step("verify-bios", "Read them back and compare", read, 2 * BMC_CALL_TIMEOUT, phase=Phase.CHECK),
     )
@@ -103,7 +104,7 @@ async def complete_plans(
     return order, tuple(await asyncio.gather(*map(complete_plan, plans)))
 
 
-@implements(SetBiosOrder, plan_steps, complete_plans=complete_plans, is_resumable=False)
+@implements(SetBiosOrder, plan_steps, complete_plans=complete_plans, is_resumable=False, promises=())
 async def set_bios(work: NodeWork, order: SetBiosOrder) -> None:
     wanted = _wanted_settings(order, work.node, work.site)
     bios = await work.run_read_step("read-bios", lambda: work.controller().bios())

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.operation import NodePlan, Order, UndrainOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.operations.kind_registry import kind_of
 from plasmatui.operations.power.boot import BOOT_TIMEOUT
@@ -37,6 +37,7 @@ def with_power_on_first(then: UndrainStepPlanner) -> UndrainStepPlanner:
                 BMC_CALL_TIMEOUT,
                 effect=Effect.POWERS_ON,
                 phase=Phase.POWER,
+                leaves=Fact.LASTING,
             ),
             Step("wait-ssh", "Wait until its system answers", f"ssh {node} true", BOOT_TIMEOUT),
             *then(order, node, site),

@@ -16,7 +16,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.operation import NodePlan, Order, RebootOrder
-from plasmatui.model.step import Case, Effect, Phase, Step
+from plasmatui.model.step import Case, Effect, Fact, Phase, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Stage
 from plasmatui.nix.generations import SYSTEM_PROFILE
@@ -60,7 +60,10 @@ from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.system_fact_queries import read_system_facts
 from plasmatui.operations.update.boot_state import read_boot_changes
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, mark_systems
-from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT, has_rebooted_since, read_boot_id, request_reboot
+from plasmatui.operations.update.trial_reboot import (
+    REBOOT_TIMEOUT,
+    reboot_by_ssh,
+)
 from plasmatui.remote.detached_command import require_root
 
 REBOOT_NEED_UNKNOWN_ERROR = "reboot-need-unknown"
@@ -71,11 +74,20 @@ def plan_steps(order: RebootOrder, node: str, site: SiteAccess) -> tuple[Step, .
     ssh = f"ssh {node} "
     boot_id = f"{ssh}cat /proc/sys/kernel/random/boot_id"
     question = f"{ssh}ls {REBOOT_REQUIRED_FILE}; {ssh}needs-restarting -r; {ssh}realpath /run/booted-system/kernel ..."
-    ask = Step("check-reboot", "Check whether it needs a reboot", question, 4 * QUERY_TIMEOUT)
-    ask_again = Step("check-reboot-again", "Check again, now that it is its turn", question, 4 * QUERY_TIMEOUT)
+    ask = Step("check-reboot", "Check whether it needs a reboot", question, 4 * QUERY_TIMEOUT, leaves=Fact.LASTING)
+    ask_again = Step(
+        "check-reboot-again", "Check again, now that it is its turn", question, 4 * QUERY_TIMEOUT, leaves=Fact.LASTING
+    )
     asks_first = order.if_needed and not order.run
     rebooting: tuple[Step, ...] = (
-        Step("read-boot", "Read its boot id, to recognise the reboot", boot_id, QUERY_TIMEOUT, phase=Phase.REBOOT),
+        Step(
+            "read-boot",
+            "Read its boot id, to recognise the reboot",
+            boot_id,
+            QUERY_TIMEOUT,
+            phase=Phase.REBOOT,
+            leaves=Fact.FRESH,
+        ),
         Step(
             "reboot",
             "Reboot",
@@ -83,11 +95,17 @@ def plan_steps(order: RebootOrder, node: str, site: SiteAccess) -> tuple[Step, .
             QUERY_TIMEOUT,
             proof="the boot id has changed",
             effect=Effect.STOPS_MACHINE,
+            needs=(Fact.EMPTY, Fact.FRESH),
+            leaves=Fact.LASTING,
         ),
         Step("wait-system", "Watch the boot until it answers on SSH", boot_id, REBOOT_TIMEOUT),
     )
     check = Step(
-        "check-system", "Check that it booted the expected system", f"{ssh}realpath /run/booted-system", QUERY_TIMEOUT
+        "check-system",
+        "Check that it booted the expected system",
+        f"{ssh}realpath /run/booted-system",
+        QUERY_TIMEOUT,
+        leaves=Fact.LASTING,
     )
     if order.if_needed and order.run:
         rebooting = (ask, *(replace(each, case=Case.REBOOT, precondition=Case.REBOOT.value) for each in rebooting))
@@ -99,6 +117,7 @@ def plan_steps(order: RebootOrder, node: str, site: SiteAccess) -> tuple[Step, .
             f"{ssh}realpath {SYSTEM_PROFILE}",
             QUERY_TIMEOUT,
             phase=Phase.PREPARE,
+            leaves=Fact.LASTING,
         ),
         *((ask,) if asks_first else ()),
         wait_turn_step(order, site, "every node answers"),
@@ -170,6 +189,7 @@ def _reboot_need_unknown_error(node: str, need: RebootNeed) -> NodeFailedError:
     waves=plan_rolling_waves,
     depends_on_running_system=True,
     uses_canary=True,
+    promises=(Fact.STOPPED,),
 )
 async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
     """Reboot the node when its turn comes."""
@@ -199,7 +219,7 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
         need = await _recheck_reboot_need(work)
         return "" if need.answer is Reboot.YES else str(need)
 
-    still_needed = work.require_precondition(why_not, has_waited=work.history.was_done_earlier("check-reboot-again"))
+    still_needed = work.require_precondition(why_not)
     try:
         with still_needed if asks_first and not has_begun else contextlib.nullcontext():
             async with take_out_for_maintenance(work, order):
@@ -299,9 +319,7 @@ async def _run_maintenance_steps(
             work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "done", "the system answers on SSH")
         # Only a boot starts the services that a person's drain has stopped.
         judge = find_regressions if was_drained_by_user(work.node, work.site) and not reboots else find_health_problems
-        if work.history.was_done_earlier("see-health-again") and work.history.stopped_services():
-            work.record_as_done_earlier("see-health-again")  # it would miss the services that were stopped since
-        else:
+        if not work.history.stopped_services():  # else the gate has passed, and would now miss those services
             await work.run_read_step(
                 "see-health-again", lambda: _pass_gate_and_mark_good(work, order, subject, baseline, soak, judge)
             )
@@ -314,10 +332,7 @@ async def _run_maintenance_steps(
 
 async def _reboot_and_wait(work: NodeWork) -> None:
     await work.wait_until_restart_allowed("reboot")
-    boot = await work.run_cached_read_step("read-boot", lambda: read_boot_id(work), str)
-    await work.run_change_step(
-        "reboot", lambda: request_reboot(work, boot), took_effect=lambda: has_rebooted_since(work, boot)
-    )
+    boot = await reboot_by_ssh(work)
     await work.run_read_step("wait-system", lambda: wait_for_boot(work, SystemSshGoal(previous_boot_id=boot), "reboot"))
 
 

@@ -14,7 +14,7 @@ from plasmatui import units
 from plasmatui.model.command import CommandError
 from plasmatui.model.failed import OF_LOGIN, RUN_FAILED, RUN_LEFT_PROCESSES, RUN_UNFINISHED
 from plasmatui.model.operation import RebootOrder
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.runner.earlier_command_check import require_no_running_command
 from plasmatui.operations.runner.errors import ANSWER_DONE, ANSWER_STOP, MAX_EVIDENCE_LINES, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
@@ -57,6 +57,7 @@ def command_steps(order: RebootOrder, node: str) -> tuple[Step, ...]:
             f"{ssh}systemctl is-active {COMMAND_UNIT}",
             2 * QUERY_TIMEOUT,
             phase=Phase.RUN,
+            leaves=Fact.FRESH,
         ),
         Step(
             START_COMMAND_STEP,
@@ -65,12 +66,15 @@ def command_steps(order: RebootOrder, node: str) -> tuple[Step, ...]:
             4 * QUERY_TIMEOUT,
             proof="its directory in /run exists",
             effect=Effect.INTERRUPTS,
+            needs=(Fact.EMPTY, Fact.FRESH),
+            leaves=Fact.LASTING,
         ),
         Step(
             "wait-command",
             f"Wait for the command and its children. After {units.duration(order.run_timeout)}, you will be asked",
             f"{ssh}cat /run/plasmatui-run-MARK/output.*",
             order.run_timeout + QUERY_TIMEOUT,
+            leaves=Fact.LASTING,
         ),
     )
 
@@ -82,16 +86,16 @@ async def run_command(work: NodeWork, order: RebootOrder) -> None:
         NodeFailedError: `RUN_FAILED`, with the command's last lines; `RUN_UNFINISHED` or `RUN_LEFT_PROCESSES`: a
             person has left the node.
     """
-    command = DetachedCommand(
-        work.unique_operation_mark,
-        await work.run_cached_read_step("read-command-boot", lambda: _check_idle_and_read_boot_id(work), str),
-    )
+    await work.run_cached_read_step("read-command-boot", lambda: _check_idle_and_read_boot_id(work), str)
+
+    def command() -> DetachedCommand:
+        return DetachedCommand(work.unique_operation_mark, work.saved_step_value("read-command-boot", str) or "")
 
     async def start() -> None:
         await _release_earlier_command_unit(work)
         work.commit()
         try:
-            await retry_while_inconclusive(lambda: command.start(system_host(work), order.run))
+            await retry_while_inconclusive(lambda: command().start(system_host(work), order.run))
         except CommandError as error:
             if error.id not in OF_LOGIN:
                 raise
@@ -99,12 +103,12 @@ async def run_command(work: NodeWork, order: RebootOrder) -> None:
 
     async def was_started() -> bool:
         try:
-            return (await command.read(system_host(work))).state is not CommandState.NOT_STARTED
+            return (await command().read(system_host(work))).state is not CommandState.NOT_STARTED
         except CommandError:
             return True  # the next step finds out
 
     await work.run_change_step(START_COMMAND_STEP, start, took_effect=was_started)
-    await work.run_cached_read_step("wait-command", _CommandFollower(work, command, order.run_timeout).follow, str)
+    await work.run_cached_read_step("wait-command", _CommandFollower(work, command(), order.run_timeout).follow, str)
 
 
 async def _check_idle_and_read_boot_id(work: NodeWork) -> str:

@@ -21,20 +21,18 @@ from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
 from plasmatui.model.failed import NOT_RECOVERED, POWER_CUT
 from plasmatui.model.operation import BootOrder, NodePlan
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import PowerAction, Stage, StepResult, without_node
 from plasmatui.nix import system_history, trial_commands
 from plasmatui.nix.boot_loader import BootLoader
 from plasmatui.nix.fallback_boot_entries import fallback_entries, system_of_entry
-from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, is_nixos_installer
 from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
 from plasmatui.operations.health_gate.gate import health_gate_step, wait_for_healthy_node
 from plasmatui.operations.health_gate.same_boot_check import SystemAndBootId, require_same_system_and_boot
 from plasmatui.operations.health_gate.verdict import HealthBaseline
 from plasmatui.operations.install.disk_checks import check_installer
 from plasmatui.operations.power.boot import (
-    OS_RELEASE_TIMEOUT,
     boot_to_installer,
     installer_boot_device,
     installer_wait_steps,
@@ -59,7 +57,7 @@ from plasmatui.operations.runner.errors import (
 )
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.operations.runner.ssh import running_installer_host, system_host
+from plasmatui.operations.runner.ssh import is_installed_system_up, running_installer_host, system_host
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT, POWER_CYCLE_TIMEOUT
 from plasmatui.operations.update.boot_entries import force_boot_default
 from plasmatui.operations.update.generation_queries import (
@@ -236,7 +234,12 @@ async def why_netboot_needs_consent(site: SiteAccess) -> str:
 def _steps_to_installer(node: str, site: SiteAccess) -> tuple[Step, ...]:
     if provider_rescue.is_ssh_only_without_bmc(node, site):
         first = Step(
-            CHECK_NETBOOT_STEP, "Continue from the provider's rescue system", "-", 2 * QUERY_TIMEOUT, phase=Phase.BOOT
+            CHECK_NETBOOT_STEP,
+            "Continue from the provider's rescue system",
+            "-",
+            2 * QUERY_TIMEOUT,
+            phase=Phase.BOOT,
+            leaves=Fact.LASTING,
         )
         return (first, *provider_rescue.plan_steps(node))
     boot = (*power_up_steps(_INSTALLER_BOOT_DEVICE, node, site), *installer_wait_steps(node))
@@ -247,6 +250,7 @@ def _steps_to_installer(node: str, site: SiteAccess) -> tuple[Step, ...]:
             "the boot servers",
             2 * QUERY_TIMEOUT,
             phase=Phase.BOOT,
+            leaves=Fact.LASTING,
         ),
         *(msgspec.structs.replace(step, id=READ_OVERRIDE_STEP) if step.id == "read-boot" else step for step in boot),
         Step(
@@ -266,6 +270,7 @@ def _installer_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
             f"Read its boot menu, and choose a generation. Up to {MAX_ATTEMPTS} are tried",
             f"ssh {node} (installer) mount -o ro PARTITION /boot",
             4 * MOUNT_TIMEOUT,
+            leaves=Fact.LASTING,
         ),
         Step(
             "select-good",
@@ -274,6 +279,7 @@ def _installer_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
             4 * MOUNT_TIMEOUT,
             effect=Effect.HARMLESS,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
     )
 
@@ -293,6 +299,8 @@ def last_good_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
             effect=Effect.STOPS_MACHINE,
             phase=Phase.REBOOT,
             guarded=False,  # an installer is no member of anything
+            needs=(),
+            leaves=Fact.LASTING,
         ),
         Step("wait-good", "Watch the boot until it answers on SSH", f"ssh {node} true", REBOOT_TIMEOUT),
         Step(
@@ -300,6 +308,7 @@ def last_good_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
             "Check that it booted that generation",
             f"ssh {node} realpath /run/booted-system",
             2 * QUERY_TIMEOUT,
+            leaves=Fact.LASTING,
         ),
         health_gate_step("judge-good", site, SETTLE_SECONDS, SOAK_SECONDS),
         Step(
@@ -310,6 +319,7 @@ def last_good_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
             proof="the boot loader reports it as its default",
             effect=Effect.HARMLESS,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
     )
     return tuple(msgspec.structs.replace(step, precondition="its system does not boot") for step in steps)
@@ -393,15 +403,11 @@ def _unless_system_is_up(work: NodeWork, attempt: BootAttempt) -> contextlib.Abs
     """Refuse a further restart of a node that a person has brought up. The first has the caller's precondition."""
 
     async def why_not() -> str:
-        try:
-            ran = await system_host(work).run(OS_RELEASE_ARGV, timeout=OS_RELEASE_TIMEOUT)
-        except CommandError:
-            return ""
-        return "" if is_nixos_installer(ran.out.decode(errors="replace")) else "its system is up again"
+        return "its system is up again" if await is_installed_system_up(work) else ""
 
     if not attempt.failed and not work.history.started_at("power-up"):
         return contextlib.nullcontext()
-    return work.require_precondition(why_not, has_waited=work.history.was_started_earlier(CHECK_NETBOOT_STEP))
+    return work.require_precondition(why_not)
 
 
 async def _check_health_and_keep(work: NodeWork, choice: GenerationChoice) -> None:
@@ -504,8 +510,6 @@ async def _select_from_installer(work: NodeWork, attempt: BootAttempt) -> Genera
     """Boot the installer, and select a generation there."""
     earlier = work.saved_step_value("choose-good", GenerationChoice)
     if earlier is not None and work.history.was_done_earlier("select-good"):
-        for step in _installer_steps(work.node, work.site):
-            work.record_as_done_earlier(step.id)
         return earlier
     if _is_rented(work):
         await work.run_read_step(CHECK_NETBOOT_STEP, lambda: asyncio.sleep(0))

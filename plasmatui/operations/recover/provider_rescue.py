@@ -10,7 +10,7 @@ import asyncio
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import CommandError
-from plasmatui.model.step import Phase, Step
+from plasmatui.model.step import Fact, Phase, Step
 from plasmatui.nix.disks.disks import find_disk
 from plasmatui.nix.running_network import READ_NETWORK_ARGV, parse_network
 from plasmatui.operations.install.disk_checks import read_disks
@@ -78,6 +78,7 @@ def plan_steps(node: str) -> tuple[Step, ...]:
             f"ssh-keyscan {node}",
             SSH_COMMAND_TIMEOUT,
             phase=Phase.BOOT,
+            leaves=Fact.LASTING,
         ),
         Step(
             "check-rescue",

@@ -21,7 +21,7 @@ from plasmatui.model.diagnosis import Cause, Installer
 from plasmatui.model.failed import NOT_RECOVERED
 from plasmatui.model.operation import NodePlan, Order, RecoverOrder
 from plasmatui.model.repairs import FOR_LOGIN, TREATMENTS, Repair
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import Lifecycle, Power, PowerAction, RebootRule, StepResult, without_node
 from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
 from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock
@@ -76,7 +76,10 @@ from plasmatui.operations.runner.ssh import system_host
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
 from plasmatui.operations.update.change_system import change_system, pinned_against_gc, plan_change_steps, plan_pin_step
 from plasmatui.operations.update.system_change_types import ChangeMethod, ChangePurpose
-from plasmatui.operations.update.trial_reboot import REBOOT_TIMEOUT, has_rebooted_since, read_boot_id, request_reboot
+from plasmatui.operations.update.trial_reboot import (
+    REBOOT_TIMEOUT,
+    reboot_by_ssh,
+)
 
 SETTLE_SECONDS = 90
 """Seconds for services and raft groups to become healthy after an action: as long as systemd gives a unit to start
@@ -117,7 +120,9 @@ def plan_steps(order: RecoverOrder, node: str, site: SiteAccess) -> tuple[Step, 
     """Return the steps: observe the node, then try each action from the smallest, until the node is healthy."""
     ssh = f"ssh {node} "
     looks = "; ".join(("power; SSH; failed units; GET /health of each", *member_list_requests(site.inventory())))
-    diagnose = Step("diagnose", "Check what is wrong with it", looks, DIAGNOSE_TIMEOUT, phase=Phase.PREPARE)
+    diagnose = Step(
+        "diagnose", "Check what is wrong with it", looks, DIAGNOSE_TIMEOUT, phase=Phase.PREPARE, leaves=Fact.LASTING
+    )
     start_units = (
         Step(
             "restart-units",
@@ -128,6 +133,7 @@ def plan_steps(order: RecoverOrder, node: str, site: SiteAccess) -> tuple[Step, 
             effect=Effect.STARTS_SERVICE,
             phase=Phase.RUN,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
         _result_check_step("see-restart-units", "Check its health", SETTLE_SECONDS),
     )
@@ -144,6 +150,7 @@ def plan_steps(order: RecoverOrder, node: str, site: SiteAccess) -> tuple[Step, 
             effect=Effect.POWERS_ON,
             phase=Phase.POWER,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
         _result_check_step(
             "see-power-on", "Wait until it is up, and check its health", REBOOT_TIMEOUT + SETTLE_SECONDS
@@ -185,6 +192,7 @@ def plan_steps(order: RecoverOrder, node: str, site: SiteAccess) -> tuple[Step, 
             "Read its boot id, to recognise the reboot",
             f"{ssh}cat /proc/sys/kernel/random/boot_id",
             DIAGNOSE_TIMEOUT,
+            leaves=Fact.FRESH,
         ),
         Step(
             "reboot",
@@ -194,6 +202,8 @@ def plan_steps(order: RecoverOrder, node: str, site: SiteAccess) -> tuple[Step, 
             precondition="its services are unhealthy, and starting its units has not helped",
             effect=Effect.STOPS_MACHINE,
             phase=Phase.REBOOT,
+            needs=(Fact.EMPTY, Fact.FRESH),
+            leaves=Fact.LASTING,
         ),
         _result_check_step("see-reboot", "Wait until it is up, and check its health", REBOOT_TIMEOUT + SETTLE_SECONDS),
     )
@@ -362,7 +372,14 @@ def _manual_advice(node: str, condition: NodeCondition) -> str:
 
 
 @implements(
-    RecoverOrder, plan_steps, needs_bmc=False, complete_plans=complete_plans, revives_node=True, chooses_own_steps=True
+    RecoverOrder,
+    plan_steps,
+    needs_bmc=False,
+    complete_plans=complete_plans,
+    revives_node=True,
+    chooses_own_steps=True,
+    promises=(),
+    is_repair=True,
 )
 async def recover(work: NodeWork, order: RecoverOrder) -> None:
     """Repair the node.
@@ -394,7 +411,6 @@ async def _diagnose_and_repair(work: NodeWork, order: RecoverOrder) -> None:
         elif work.history.was_done_earlier(f"see-{repair}"):
             tried.add(repair)
             words[repair] = repair
-            work.record_as_done_earlier(f"see-{repair}")
         elif _next_repair(now, tried, was_down=was_down) is repair or _was_repair_interrupted(work, repair):
             description = _describe_repair(repair, now)
             now = await _try_repair(work, order, repair, now, tried, may_downgrade=may_downgrade)
@@ -518,7 +534,7 @@ async def _try_repair(
     # Once a repair has acted, the node's condition is the repair's own doing.
     has_acted = any(map(work.history.was_started_earlier, _ACTING_STEPS_BY_REPAIR.get(repair, (repair,))))
     try:
-        with contextlib.nullcontext() if has_acted else work.require_precondition(why_not, has_waited=is_resumed):
+        with contextlib.nullcontext() if has_acted else work.require_precondition(why_not):
             if repair is Repair.LAST_GOOD and not may_downgrade and not is_resumed:
                 await confirm_downgrade(work, condition)
             after = await _run_repair(work, order, repair, condition, lambda: latest)
@@ -610,10 +626,7 @@ async def _reboot_gently(work: NodeWork, condition: NodeCondition) -> NodeCondit
         _one_node_at_a_time(work, is_resumed=resumed),
         take_out_for_maintenance(work, _CHANGE_METHOD, requires_drain=False, asks_if_drain_fails=True),
     ):
-        boot = await work.run_cached_read_step("read-boot", lambda: read_boot_id(work), str)
-        await work.run_change_step(
-            "reboot", lambda: request_reboot(work, boot), took_effect=lambda: has_rebooted_since(work, boot)
-        )
+        boot = await reboot_by_ssh(work)
         work.one_at_a_time.stopped_by = work.node  # until it is seen to have helped
         condition = await _check_repair_result(work, Repair.REBOOT, boot)
         if condition.is_serving or condition.cause is Cause.OTHER_VOTERS:

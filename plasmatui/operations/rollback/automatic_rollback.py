@@ -26,7 +26,7 @@ from plasmatui.model.failed import (
 from plasmatui.model.health import POWER_LOST
 from plasmatui.model.position import Rollback
 from plasmatui.model.repairs import FOR_POWER_LOSS, FOR_REJECTED_GENERATION, FOR_REJECTED_UPDATE
-from plasmatui.model.step import Case, Effect, Step
+from plasmatui.model.step import Case, Effect, Fact, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.nix import trial_commands
@@ -165,6 +165,7 @@ def automatic_rollback_steps(method: ChangeMethod, node: str, site: SiteAccess) 
             QUERY_TIMEOUT,
             precondition=ROLLBACK_PRECONDITION,
             case=Case.UNHEALTHY,
+            leaves=Fact.LASTING,
         ),
         Step(
             "read-answers",
@@ -185,6 +186,8 @@ def automatic_rollback_steps(method: ChangeMethod, node: str, site: SiteAccess) 
             effect=Effect.INTERRUPTS,
             repeatable=True,
             case=Case.UNHEALTHY,
+            needs=(Fact.EMPTY,),
+            leaves=Fact.LASTING,
         ),
         Step(
             "check-back",
@@ -193,6 +196,7 @@ def automatic_rollback_steps(method: ChangeMethod, node: str, site: SiteAccess) 
             QUERY_TIMEOUT,
             precondition=ROLLBACK_PRECONDITION,
             case=Case.UNHEALTHY,
+            leaves=Fact.LASTING,
         ),
         Step(
             "reboot-back",
@@ -203,6 +207,8 @@ def automatic_rollback_steps(method: ChangeMethod, node: str, site: SiteAccess) 
             proof="the boot id has changed",
             effect=Effect.STOPS_MACHINE,
             case=Case.UNHEALTHY,
+            needs=(Fact.EMPTY,),
+            leaves=Fact.LASTING,
         ),
         Step(
             "wait-old",
@@ -231,6 +237,8 @@ def _restart_by_bmc_steps(node: str, site: SiteAccess, boot_id: str) -> tuple[St
             precondition=silent,
             effect=Effect.STOPS_MACHINE,
             case=Case.UNHEALTHY,
+            needs=(),
+            leaves=Fact.LASTING,
         ),
         Step("wait-back", "Wait until it answers", boot_id, REBOOT_TIMEOUT, precondition=silent, case=Case.UNHEALTHY),
     )

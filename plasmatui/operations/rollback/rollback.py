@@ -10,7 +10,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import NodePlan, Order, RollbackOrder
 from plasmatui.model.orders.update import RollbackTarget
-from plasmatui.model.step import Phase, Step
+from plasmatui.model.step import Fact, Phase, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Lifecycle, RebootRule
 from plasmatui.nix import system_history
@@ -32,8 +32,6 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site_access import SiteAccess
-from plasmatui.operations.runner.ssh import system_host
-from plasmatui.operations.update.activation import wait_for_activation
 from plasmatui.operations.update.boot_state import read_boot_state
 from plasmatui.operations.update.change_system import (
     change_system,
@@ -92,7 +90,12 @@ def choose_target_step(node: str) -> Step:
     """Return the step of `choose_target_once`."""
     command = f"ssh {node} find {system_history.PROFILES_DIR} {system_history.SYSTEM_MARKS_DIR}"
     return Step(
-        "read-generations", "Choose the generation", command, REBOOT_TIMEOUT + QUERY_TIMEOUT, phase=Phase.PREPARE
+        "read-generations",
+        "Choose the generation",
+        command,
+        REBOOT_TIMEOUT + QUERY_TIMEOUT,
+        phase=Phase.PREPARE,
+        leaves=Fact.LASTING,
     )
 
 
@@ -214,25 +217,12 @@ async def choose_target_once(
     """
 
     async def choose() -> ChosenGeneration:
-        wanted = await _generation_chosen_by_0_2_0(work) if work.history.was_done_earlier("choose") else number
-        facts, entry = await _choose_generation(work.node, work.site, wanted, stored)
+        facts, entry = await _choose_generation(work.node, work.site, number, stored)
         work.update_record(before=work.record.before or f"generation {facts.generation}")
         return ChosenGeneration(0 if entry.profile else entry.number, entry.system, entry.mark is Mark.GOOD)
 
-    if (earlier := work.history.from_earlier_run("read-generations")) is not None and not earlier.value:
-        work.history.forget("read-generations", "activate", "check-reboot", "read-boot", "reboot", "verify-system")
     chosen = await work.run_cached_read_step("read-generations", choose, ChosenGeneration)
     return TargetSystem(chosen.system, chosen.number), chosen.ran_healthy
-
-
-async def _generation_chosen_by_0_2_0(work: NodeWork) -> int:
-    """Return the target generation of a rollback that plasmatui 0.2.0 began.
-
-    Wait for its activation or reboot to finish first.
-    """
-    await system_host(work).wait_until_up(REBOOT_TIMEOUT, on_try=lambda each: work.log_ssh_wait(each.reason))
-    await wait_for_activation(work, f"plasmatui-rollback-{work.unique_operation_mark}.service")
-    return (await read_nixos_facts(work.node, work.site)).generation
 
 
 @implements(
@@ -243,6 +233,8 @@ async def _generation_chosen_by_0_2_0(work: NodeWork) -> int:
     waves=_plan_waves,
     depends_on_running_system=True,
     uses_canary=True,
+    promises=(Fact.NEW_SYSTEM, Fact.STOPPED),
+    is_repair=True,
 )
 async def rollback(work: NodeWork, order: RollbackOrder) -> None:
     """Roll the node back to the chosen generation. If that fails, return it to the system that it ran before."""

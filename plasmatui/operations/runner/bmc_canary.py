@@ -78,7 +78,6 @@ async def take_turn(work: NodeWork, *, was_started: bool = False) -> AsyncIterat
     try:
         if was_started:
             canary.nodes_in_progress.add(work.node)
-            work.record_as_done_earlier(WAIT_TURN_STEP.id)
         else:
             await work.run_read_step(WAIT_TURN_STEP.id, lambda: canary.wait_for_slot(work.node))
             if canary.failed_node:

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from plasmatui.model.operation import NodeRecord, Origin, Pace
-from plasmatui.model.step import Step
+from plasmatui.model.step import Fact, Step
 from plasmatui.operations.runner.interfaces import RaftAbsence
 from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.rollout import OneAtATime, WaveScheduler
@@ -22,7 +22,7 @@ class OperationContext:
         is_guard_overridden: a person overrode the guard by typing the cluster's name. overridden_workloads: only that
             of these workloads.
         absence: how the operation takes its nodes out of their raft groups.
-        revives_node, chooses_own_steps, is_urgent, is_rollout: see `OperationKind`.
+        revives_node, chooses_own_steps, is_urgent, is_rollout, is_repair, promises: see `OperationKind`.
         one_at_a_time: for steps that the nodes take one after the other, although they have no turns.
         save_record: saves the node's record in the operation's record. publish_record: the same, for changes that need
             not be saved.
@@ -61,4 +61,6 @@ class OperationContext:
     chooses_own_steps: bool = False
     is_urgent: bool = False
     is_rollout: bool = False
+    is_repair: bool = False
+    promises: tuple[Fact, ...] = ()
     one_at_a_time: OneAtATime = field(default_factory=OneAtATime)

@@ -23,6 +23,8 @@ MAX_OUTPUT_LINES_FOR_DIAGNOSIS = 40
 ANSWER_REPEAT, ANSWER_DONE, ANSWER_STOP = "again", "done", "stop"
 """Possible answers when it is unknown whether an interrupted step took effect."""
 
+ANSWER_CONTINUE = "continue"
+"""Answer that accepts a node which is no longer as the plan, or an earlier step, has seen it."""
 STOP_CHOICE = {ANSWER_STOP: "leave the node as it is"}
 
 NEW_PLAN_ADVICE = "Make a new plan, and check what has changed."

@@ -32,13 +32,13 @@ from plasmatui.operations.kind import OperationKind
 from plasmatui.operations.runner.confirmed_down import is_confirmed_down
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.errors import (
+    ANSWER_CONTINUE,
     ANSWER_STOP,
     STOP_CHOICE,
     LastingHazardError,
     NodeCancelledError,
     NodeFailedError,
 )
-from plasmatui.operations.runner.plan_recheck import ANSWER_CONTINUE
 from plasmatui.operations.runner.rollout_hazards import (
     MAX_HAZARD_READING_AGE,
     RolloutHazards,

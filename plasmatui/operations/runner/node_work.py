@@ -8,10 +8,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import itertools
 import shutil
 import time
 from collections import Counter, deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, TypeVar, cast
 
@@ -26,7 +28,7 @@ from plasmatui.model.operation import Basis, NodeRecord, RebootOrder
 from plasmatui.model.phases import Phases
 from plasmatui.model.position import Footprint
 from plasmatui.model.standing import position_of
-from plasmatui.model.step import Effect, Phase, Step, StepRecord, record_of
+from plasmatui.model.step import Effect, Fact, Phase, Step, StepRecord, record_of
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, StepResult, without_node
 from plasmatui.operations.runner.bmc_identity_check import IdentityCheckingBmc
@@ -48,8 +50,9 @@ from plasmatui.operations.runner.errors import (
 from plasmatui.operations.runner.footprint import footprint_of
 from plasmatui.operations.runner.hazard_check import HazardCheck
 from plasmatui.operations.runner.machine_fault_detection import find_machine_fault
+from plasmatui.operations.runner.pauses import Pauses
 from plasmatui.operations.runner.plan_recheck import PlanRecheck
-from plasmatui.operations.runner.precondition import Precondition
+from plasmatui.operations.runner.precondition import MAX_EVIDENCE_AGE, Precondition
 from plasmatui.operations.runner.quorum_guard_check import (
     LONG_STEP_SECONDS,
     LOST_VOTER_TIMEOUT,
@@ -57,6 +60,7 @@ from plasmatui.operations.runner.quorum_guard_check import (
     GuardCheck,
 )
 from plasmatui.operations.runner.site_access import SiteAccess
+from plasmatui.operations.runner.step_facts import FactReader, StepFacts
 from plasmatui.operations.runner.step_history import StepHistory, describe_cancel_after_change, last_record_by_step
 from plasmatui.operations.runner.writability_check import why_records_unwritable
 from plasmatui.remote.fence import with_fencing_token
@@ -92,6 +96,18 @@ class _CancelledBeforeStartError(Exception):
     """The operation was cancelled after a step was journaled, and before it had sent anything."""
 
 
+@dataclass(frozen=True)
+class _Change:
+    """How to run a step that changes the machine. For the fields, see `NodeWork.run_change_step`."""
+
+    step: Step
+    action: Callable[[], Awaitable[object]]
+    took_effect: Callable[[], Awaitable[bool | None]] | None
+    stop: Callable[[], None] | None
+    value: str
+    why_undone: FactReader | None
+
+
 class _SentCommands:
     """Collects the commands that one step has sent, for the audit log.
 
@@ -124,7 +140,7 @@ class NodeWork:
         previous_boot: number of the boot that this run's last power command or reboot ended; 0: none; None: unknown.
         has_begun_wipe: this run has begun a step that destroys data.
         times_lent: how often the node was lent to another operation.
-        wait_count: how often a guard, a hold, another operation or a question has made the node wait.
+        facts: what its steps have left.
     """
 
     def __init__(
@@ -145,7 +161,8 @@ class NodeWork:
         self._context = context
         self._set_steps(steps)
         self.times_lent = 0
-        self.wait_count = 0
+        self.pauses = Pauses(site.suspended_seconds)
+        self.facts = StepFacts(self, is_repair=context.is_repair)
         self._precondition: Precondition | None = None
         self._lends_and_lock_at_last_check: object = None  # the circumstances of the last comparison with the plan
         self._message_before_waiting: str | None = None
@@ -216,17 +233,38 @@ class NodeWork:
             NodeFailedError: the machine or service refused, cannot be reached, or did not answer in time.
             NodeCancelledError: the operation was cancelled.
         """
-        assert not self._steps[id_].effect.changes, f"the step {id_} changes the node, so it needs `run_change_step`"
+        step = self._steps[id_]
+        assert not step.effect.changes, f"the step {id_} changes the node, so it needs `run_change_step`"
         while True:
-            started = await self._begin_step(self._steps[id_])
+            started = await self._begin_step(step)
             try:
                 result = await self._execute_step(started, action, changes_node=False)
+                break
             except NodeFailedError:
                 if not self.site.suspended_seconds(started.begin):
                     raise
-            else:
-                self._end_step(started, StepResult.DONE, "")
-                return result
+        self._end_step(started, StepResult.DONE, "")
+        if step.effect is Effect.QUEUES and abs(time.time() - started.begin) > MAX_EVIDENCE_AGE:
+            self.pauses.add()
+        if step.leaves is Fact.FRESH:
+            self.facts.add(step, None, lambda _: self.run_read_step(id_, action), is_seen=True)
+        return result
+
+    async def run_check_step(
+        self, id_: str, action: Callable[[], Awaitable[object]], *, why_undone: FactReader | None = None
+    ) -> None:
+        """Run a step as `run_read_step` does, unless it is history.
+
+        It is history if it is superseded, or if it `leaves` something, has passed, and is not `repeatable`. For
+        `why_undone`, see `run_change_step`.
+        """
+        step, earlier = self._steps[id_], self.history.from_earlier_run(id_)
+        has_passed = earlier is not None and earlier.result is StepResult.DONE
+        if self.history.is_superseded(step):
+            return
+        if runs := not has_passed or step.leaves is None or step.repeatable:
+            await self.run_read_step(id_, action)
+        self.facts.add(step, why_undone, None, is_seen=runs)
 
     async def run_change_step(
         self,
@@ -234,20 +272,24 @@ class NodeWork:
         action: Callable[[], Awaitable[object]],
         *,
         took_effect: Callable[[], Awaitable[bool | None]] | None = None,
+        why_undone: FactReader | None = None,
+        skipped: str = "",
         stop: Callable[[], None] | None = None,
         restores: bool = False,
         value: str = "",
     ) -> None:
         """Run `action` as the planned step `id_`, which changes the machine.
 
-        The step is audited and never run twice. The guard is asked right before each disruptive step, and the node is
-        compared with the plan before the first one. The step is held while a hazard blocks it (`hazard_check.py`).
-        After any wait, all these checks are repeated, including that of `require_precondition`.
+        The step is audited. One that is done runs again only if it is `repeatable`, and what it has left is gone.
+        Directly before a disruptive step, its hazards and needs are read and the guard is asked; before the first one,
+        the node is also compared with the plan. After any pause, all these checks are repeated.
 
         Args:
             took_effect: checks whether an interrupted step took effect. True: it did. False: it certainly did nothing.
                 None: unknown, so a person is asked. The check may take as long as the step itself, if the work still
                 runs elsewhere. A step that is `repeatable` needs none.
+            why_undone: reads the fact that the step `leaves`.
+            skipped: why that fact holds already. The step then runs only if that changes.
             stop: asks a long step to end when the operation is cancelled. `action` then raises `NodeCancelledError` and
                 says what it leaves behind. Without `stop`, a cancel waits until the step ends.
             restores: the step restores the node's earlier state, which is allowed even without a majority.
@@ -257,56 +299,71 @@ class NodeWork:
         """
         step = self._steps[id_]
         assert step.effect.changes, f"the step {id_} declares no effect"
+        if self.history.is_superseded(step):
+            return
         if took_effect is None and step.repeatable:
             took_effect = _assume_no_effect
-        self._stop_running_step = stop
-        prior = None if id_ in self._reached_steps else self.history.from_earlier_run(id_)
+        prior = None if id_ in self._reached_steps else self._valid_earlier_record(step)
         self._reached_steps.add(id_)
-        if (step.disruptive or step.destroys) and not restores:
-            action = self._with_fencing(step, action)
         if prior is None and step.destroys and self.history.has_started_later_step(id_, tuple(self._steps)):
             # The step must have run, but its record is lost or has an unknown name: a person decides.
             prior, took_effect = record_of(step, time.time()), None
-        if prior is not None and prior.result in (StepResult.DONE, StepResult.SKIPPED):
-            self.update_record(steps=(*self.record.steps, prior))
+        can_tell = prior is not None and prior.result is not StepResult.DONE and took_effect is not _assume_no_effect
+        if prior is not None and not can_tell:
+            self._end_precondition_after(step)
+        change = _Change(step, action, took_effect, stop, value, why_undone)
+        if prior is not None and prior.result is StepResult.DONE:
+            self._append_step(prior)
+            self.facts.on_step_begun(step)
+        elif skipped:
+            self.skip_step(id_, skipped)
+        else:
+            await self._run_change(change, prior, restores=restores)
             return
+        self._note_fact(change, is_seen=False)
+
+    def _valid_earlier_record(self, step: Step) -> StepRecord | None:
+        """Return the step's record from an earlier run, unless the pause since then has expired it.
+
+        A skip always expires, since the caller has just found that the step is needed.
+        """
+        record = self.history.from_earlier_run(step.id)
+        if record is None or record.result is StepResult.SKIPPED:
+            return None
+        is_expired = step.leaves is Fact.FRESH and not self.history.was_used(record, self._steps.values())
+        return None if is_expired else record
+
+    def _note_fact(self, change: _Change, *, is_seen: bool) -> None:
+        def repeat(restores: bool) -> Awaitable[None]:
+            return self._run_change(change, None, restores=restores)
+
+        step = change.step
+        if is_seen or step.leaves is not Fact.FRESH:  # otherwise it is used up
+            self.facts.add(step, change.why_undone, repeat if step.repeatable else None, is_seen=is_seen)
+
+    async def _run_change(self, change: _Change, prior: StepRecord | None, *, restores: bool) -> None:
+        """Run a step that changes the machine. `prior` is the record of an earlier try."""
+        step, action = change.step, change.action
+        if (step.disruptive or step.destroys) and not restores:
+            action = self._with_fencing(step, action)
         while True:
-            interrupted = prior is not None and prior.result in (None, StepResult.UNCERTAIN)
-            if (
-                prior is not None
-                and interrupted
-                and await self._resolve_interrupted_step(step, prior, took_effect, value)
-            ):
-                if step.disruptive:
-                    self._guard_check.resume_as_lost()
-                return
-            checked = self._lend_count_and_lock()
-            switches = step in self._switch_steps and not self._has_begun(self._switch_steps)
-            await self.check_records_writable()
-            self.refuse_if_own_host(id_)
-            if self._context.assumptions.uses_bmc and not self._has_begun(self._steps.values()):
-                with self._cancellable():
-                    await self._plan_recheck.check_bmc_identity()
-            await self._check_hazards(step)
-            waits = self.wait_count
-            if step.disruptive:
-                await self._require_guard_permission(step, restores=restores)
-            elif step.destroys or switches or (self._is_untouched and checked != self._lends_and_lock_at_last_check):
-                await self.recheck_plan()
-            await self._wait_while_held_or_lent()
-            if (
-                checked != self._lend_count_and_lock()
-                or waits != self.wait_count
-                or await self._recheck_precondition(step)
-            ):
-                prior = None
-                continue
+            if prior is not None and prior.result in (None, StepResult.UNCERTAIN):
+                self._stop_running_step = change.stop
+                if await self._resolve_interrupted_step(step, prior, change.took_effect, change.value):
+                    if step.disruptive:
+                        self._guard_check.resume_as_lost()
+                    self._end_precondition_after(step)
+                    self.facts.on_step_begun(step)
+                    self._note_fact(change, is_seen=False)
+                    return
+            await self._wait_until_step_may_begin(step, restores=restores)
             if step.destroys and not restores:
                 self.check_identity()
-            started = await self._begin_step(step, value=value)
+            started = await self._begin_step(step, value=change.value)
+            self._stop_running_step = change.stop
+            self.facts.on_step_begun(step)
             self._is_untouched &= not (step.disruptive or step.destroys)
-            if step.effect in _EFFECTS_THAT_END_PRECONDITION:
-                self._precondition = None
+            self._end_precondition_after(step)
             if step.destroys and not self.has_begun_wipe:
                 self.has_begun_wipe = True
                 self._context.assumptions.note_wipe(self.node)
@@ -317,28 +374,71 @@ class NodeWork:
             except NodeFailedError:
                 prior = self.record.steps[-1]
                 lost = prior.result is StepResult.UNCERTAIN
-                if took_effect is None or not lost or not self.site.suspended_seconds(started.begin):
+                if change.took_effect is None or not lost or not self.site.suspended_seconds(started.begin):
                     raise
         self._end_step(started, StepResult.DONE, "")
         self._audit(step, "done")
+        self._note_fact(change, is_seen=True)
+
+    async def _wait_until_step_may_begin(self, step: Step, *, restores: bool) -> None:
+        """Run all checks before a step that changes the machine, until they have passed without a pause between them.
+
+        The guard comes last, because its answer ages fastest.
+        """
+        repeated: set[str] = set()
+        while True:
+            checked = self._lend_count_and_lock()
+            switches = step in self._switch_steps and not self._has_begun(self._switch_steps)
+            await self.check_records_writable()
+            self.refuse_if_own_host(step.id)
+            if self._context.assumptions.uses_bmc and not self._has_begun(self._steps.values()):
+                with self._cancellable():
+                    await self._plan_recheck.check_bmc_identity()
+            await self._check_hazards(step)
+            pauses = self.pauses.count
+            if step.needs:
+                await self._wait_while_held_or_lent()
+                with self._cancellable():
+                    await self.facts.require_needs(step, repeated, restores=restores)
+                if pauses != self.pauses.count:
+                    continue
+            if step.disruptive:
+                await self._require_guard_permission(step, restores=restores)
+            elif step.destroys or switches or (self._is_untouched and checked != self._lends_and_lock_at_last_check):
+                await self.recheck_plan()
+            await self._wait_while_held_or_lent()
+            has_paused = checked != self._lend_count_and_lock() or pauses != self.pauses.count
+            if not has_paused and not await self._recheck_precondition(step):
+                return
+
+    async def require_promises(self) -> None:
+        """Read what the operation has promised. The runner does this by itself before it reports "done".
+
+        Raises: as `StepFacts.require_promises`.
+        """
+        with self._cancellable():
+            await self.facts.require_promises(self._context.promises)
 
     @contextlib.contextmanager
-    def require_precondition(
-        self, why_not: Callable[[], Awaitable[str]], *, has_waited: bool = False
-    ) -> Iterator[None]:
+    def require_precondition(self, why_not: Callable[[], Awaitable[str]], *, is_seen: bool = True) -> Iterator[None]:
         """Within the block, refuse a disruptive step if it is no longer needed.
 
-        To find out, call `why_not` before the step if the last observation of the node has expired.
+        To find out, call `why_not` before the step if the last observation of the node has expired. The precondition
+        ends once a step has changed the node's state, in this run or an earlier one.
 
         Args:
             why_not: observes the node again, and returns why the steps are no longer needed, or "". `run_change_step`
                 then raises `NotNeededError`.
-            has_waited: the evidence is from an earlier step, so it has expired already.
+            is_seen: the caller has just observed that they are needed. A resumed run never relies on that.
         """
-        self._precondition = Precondition(why_not, None if has_waited else self.wait_count)
+        self._precondition = Precondition(why_not, self.pauses, is_seen=is_seen and not self.history.is_resumed)
         try:
             yield
         finally:
+            self._precondition = None
+
+    def _end_precondition_after(self, step: Step) -> None:
+        if step.effect in _EFFECTS_THAT_END_PRECONDITION:
             self._precondition = None
 
     async def _recheck_precondition(self, step: Step) -> bool:
@@ -348,10 +448,10 @@ class NodeWork:
         """
         precondition = self._precondition
         is_concerned = step.disruptive or step.destroys or step.effect in _EFFECTS_THAT_END_PRECONDITION
-        if precondition is None or not is_concerned or precondition.holds_for(step.id, self.wait_count):
+        if precondition is None or not is_concerned or precondition.holds_for(step.id):
             return False
         with self._cancellable():
-            why = await precondition.recheck(step.id, self.wait_count)
+            why = await precondition.recheck(step.id)
         if why:
             self._audit(step, f"not started: {why}")
             raise NotNeededError(f"{self.node}: {why}")
@@ -480,24 +580,32 @@ class NodeWork:
     async def run_cached_read_step(self, id_: str, action: Callable[[], Awaitable[T]], kind: object) -> T:
         """Run a step as `run_read_step` does, and save its result.
 
-        Later calls return the saved result, even after an engine restart. `kind` is the result's type, which must be
-        encodable as JSON. A string, or a value that has a `__str__`, is shown as the step's message.
+        Later calls return the saved result, even after an engine restart. A result that is `Fact.FRESH` is read again
+        after each pause, so the step that needs it must take it from `saved_step_value`. `kind` is the result's type,
+        which must be encodable as JSON. A string, or a value that has a `__str__`, is shown as the step's message.
         """
-        earlier = self.history.last_record(id_)
+        step, earlier = self._steps[id_], self.history.last_record(id_)
         if earlier is not None and earlier.result is StepResult.DONE and earlier.value:
-            self.update_record(steps=(*self.record.steps, earlier))
-            return cast(T, msgspec.json.decode(earlier.value, type=kind))
-        found = await self.run_read_step(id_, action)
-        if isinstance(found, str):
-            found = cast(T, clean_value(found, 4000))
-        self.save_step_value(id_, found, message="" if type(found).__str__ is object.__str__ else str(found))
-        return found
+            is_expired = step.leaves is Fact.FRESH and not self.history.was_used(earlier, self._steps.values())
+            if not is_expired:
+                self._append_step(earlier)
+                return cast(T, msgspec.json.decode(earlier.value, type=kind))
+
+        async def read_and_save() -> T:
+            found = await action()
+            if isinstance(found, str):
+                found = cast(T, clean_value(found, 4000))
+            self.save_step_value(id_, found, message="" if type(found).__str__ is object.__str__ else str(found))
+            return found
+
+        return await self.run_read_step(id_, read_and_save)
 
     def save_step_value(self, id_: str, value: object, *, message: str = "") -> None:
         """Save `value` in this run's last record of the step `id_`, for `saved_step_value` to read.
 
         `message` becomes the step's message for users.
         """
+        assert self._steps[id_].leaves is not None, f"the step {id_} must declare whether its value outlives a pause"
         steps = list(self.record.steps)
         index = max(index for index, step in enumerate(steps) if step.id == id_)
         encoded = msgspec.json.encode(value).decode()
@@ -545,6 +653,18 @@ class NodeWork:
             IdentityCheckingBmc(self.site.bmcs.controller(self.node, self.user), self._plan_recheck.check_bmc_identity),
         )
 
+    async def require_guard_for_undo(self, service: str) -> None:
+        """Call this within an undo step, directly before it stops or restarts the running `service`.
+
+        For a raft member it asks the guard, as mildly as a rollback does: it only keeps a majority that exists.
+
+        Raises:
+            NodeFailedError: "refused".
+        """
+        if service in self.site.inventory().raft_services:
+            with self.pause_timeout(), sent_commands.reporting_commands_to(None):
+                await self._require_guard_permission(self._steps[self.record.steps[-1].id], restores=True)
+
     # --- for the runner -------------------------------------------------------------------------------------------
 
     @property
@@ -567,6 +687,8 @@ class NodeWork:
             with caused_by(RequestCause(operation=self.operation_number, node=self.node)) as scope:
                 await self.recheck_plan()  # also here, since harmless steps prepare the others: a boot device is set
                 await run_node(self)
+                self._carry_over_earlier_steps(self._steps)
+                await self.require_promises()
         except NodeFailedError as error:
             evidence = tuple(clean_line(line, 300) for line in error.evidence)
             self._end_as_failed(
@@ -673,7 +795,7 @@ class NodeWork:
         self._progress_sent_at = 0.0
         self._progress_text = self._quorum_risk = ""
         self._step_output.clear()
-        self.update_record(steps=(*self.record.steps, started))
+        self._append_step(started)
         return started
 
     async def _execute_step(self, started: StepRecord, action: Callable[[], Awaitable[T]], *, changes_node: bool) -> T:
@@ -928,7 +1050,7 @@ class NodeWork:
         if undisturbed and self._cancel_reason:
             return ANSWER_STOP
         self._cancel_answers_question = undisturbed
-        self.wait_count += 1
+        self.pauses.add()
         self._pending_answer = asyncio.get_running_loop().create_future()
         meanings = tuple(answers.values()) if isinstance(answers, Mapping) else ()
         self.update_record(
@@ -984,11 +1106,11 @@ class NodeWork:
         cancelled.
         """
         try:
-            if not self._must_finish and not self._cancel_reason:
-                self.wait_count += self._context.is_held()
+            if not self._must_finish and not self._cancel_reason and self._context.is_held():
+                self.pauses.add()
                 await self._context.wait_while_held()
             if not self._is_cancel_in_effect() and (steps := await self._context.wait_while_lent()) is not None:
-                self.wait_count += 1
+                self.pauses.add()
                 self._set_steps(steps)  # it may have been drained meanwhile
         except asyncio.CancelledError:
             if not self._cancel_reason:
@@ -1044,23 +1166,28 @@ class NodeWork:
             is_being_cancelled=self.is_cancelled and not self.committed,
         )
 
-    def skip_step(self, id_: str, message: str, value: str = "") -> None:
+    def skip_step(self, id_: str, message: str) -> None:
         """Record that a planned step is not needed."""
         step, prior = self._steps[id_], self.history.from_earlier_run(id_)
         now = time.time()
         command = prior.command if prior is not None else step.command  # the node's BMC may have changed since
         record = msgspec.structs.replace(
-            record_of(step, now), command=command, end=now, result=StepResult.SKIPPED, message=message, value=value
+            record_of(step, now), command=command, end=now, result=StepResult.SKIPPED, message=message
         )
-        self.update_record(steps=(*self.record.steps, record))
+        self._append_step(record)
 
-    def record_as_done_earlier(self, id_: str) -> None:
-        """Record that an earlier run did a step, or did not need it."""
-        earlier = self.history.from_earlier_run(id_)
-        if earlier is not None and earlier.result is StepResult.DONE:
-            self.update_record(steps=(*self.record.steps, earlier))
-        else:
-            self.skip_step(id_, "done before the engine was restarted", value="true")
+    def _append_step(self, record: StepRecord) -> None:
+        self._carry_over_earlier_steps(itertools.takewhile(lambda id_: id_ != record.id, self._steps))
+        if not any(step is record for step in self.record.steps):  # it may have been carried over
+            self.update_record(steps=(*self.record.steps, record))
+
+    def _carry_over_earlier_steps(self, ids: Iterable[str]) -> None:
+        """Add what an earlier run has finished of the steps `ids` to this run's record, which has passed them."""
+        if unreached := self.history.unreached_steps():
+            passed = frozenset(ids)
+            ended = (step for step in unreached if step.result in (StepResult.DONE, StepResult.SKIPPED))
+            steps = (*self.record.steps, *(step for step in ended if step.id in passed))
+            self.record = msgspec.structs.replace(self.record, steps=steps)
 
     def is_planned(self, id_: str) -> bool:
         """Whether the node's plan has a step with this id."""
@@ -1131,7 +1258,7 @@ class NodeWork:
                 self._message_before_waiting = None
             return
         if self._message_before_waiting is None:
-            self.wait_count += 1
+            self.pauses.add()
             self._message_before_waiting = self.record.message
         if text != self.record.message:
             self.update_record(message=text)
@@ -1170,7 +1297,8 @@ class NodeWork:
 
     def _end_step(self, started: StepRecord, result: StepResult, message: str) -> None:
         last = self.record.steps[-1]
-        ended = msgspec.structs.replace(last, end=time.time(), result=result, message=clean_text(message, own=True))
+        message = clean_text(message, own=True) or last.message  # a saved value may have set one
+        ended = msgspec.structs.replace(last, end=time.time(), result=result, message=message)
         self.update_record(steps=(*self.record.steps[:-1], ended))
 
     def _audit(self, step: Step, result: str) -> None:

@@ -552,6 +552,8 @@ class OperationRun:
             chooses_own_steps=self._kind.chooses_own_steps,
             is_urgent=self._kind.is_urgent,
             is_rollout=self._kind.is_rollout,
+            is_repair=self._kind.is_repair,
+            promises=self._kind.promises,
             one_at_a_time=self._one_at_a_time,
         )
         return NodeWork(node, steps, self._site, context, is_disrupted=node.node in self._nodes_disrupted_earlier)

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Awaitable, Callable
-from typing import Final
 
 from msgspec.structs import replace
 
 from plasmatui.model.operation import Basis
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.errors import (
+    ANSWER_CONTINUE,
     ANSWER_STOP,
     NEW_PLAN_ADVICE,
     STOP_CHOICE,
@@ -20,9 +20,6 @@ from plasmatui.operations.runner.errors import (
 from plasmatui.operations.runner.node_in_use import lost_cluster_refusal
 from plasmatui.operations.runner.plan_assumptions import MAX_READING_AGE
 from plasmatui.operations.runner.site_access import SiteAccess
-
-ANSWER_CONTINUE: Final = "continue"
-"""Answer that accepts a node which is no longer as the plan described it."""
 
 
 class PlanRecheck:

@@ -6,6 +6,8 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Final
 
+from plasmatui.operations.runner.pauses import Pauses
+
 MAX_EVIDENCE_AGE: Final = 2.0
 """Seconds for which a checked precondition stays valid, provided that the node has not waited since."""
 
@@ -15,26 +17,27 @@ class Precondition:
 
     Args:
         why_not: observes the node again, and returns why the steps are no longer needed, or "".
-        waits: how often the node has waited so far. None: it has waited since the evidence was seen.
+        is_seen: the caller has just observed that it holds.
     """
 
-    def __init__(self, why_not: Callable[[], Awaitable[str]], waits: int | None) -> None:
+    def __init__(self, why_not: Callable[[], Awaitable[str]], pauses: Pauses, *, is_seen: bool) -> None:
         self._why_not_needed = why_not
-        self._wait_count = waits
+        self._pauses = pauses
+        self._checked_at_pause = pauses.count if is_seen else None
         self._checked_at = time.monotonic()
         self._checked_for_step = ""
 
-    def holds_for(self, step: str, waits: int) -> bool:
-        """Whether the last check is still valid for `step`: the node has not waited since, and the check is recent.
+    def holds_for(self, step: str) -> bool:
+        """Whether the last check is still valid for `step`: there was no pause since, and the check is recent.
 
-        A check that was made for this same step does not expire, because the guard's answer after it may take some
+        A check that was made for this same step does not age, because the guard's answer after it may take some
         seconds.
         """
-        return waits == self._wait_count and (
+        return self._pauses.count == self._checked_at_pause and (
             step == self._checked_for_step or time.monotonic() - self._checked_at < MAX_EVIDENCE_AGE
         )
 
-    async def recheck(self, step: str, waits: int) -> str:
+    async def recheck(self, step: str) -> str:
         why = await self._why_not_needed()
-        self._checked_for_step, self._wait_count, self._checked_at = step, waits, time.monotonic()
+        self._checked_for_step, self._checked_at_pause, self._checked_at = step, self._pauses.count, time.monotonic()
         return why

@@ -20,6 +20,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.parts import Defect, Part, PartKind
 from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.operations.runner.pauses import Pauses
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.step_history import StepHistory
 from plasmatui.trace.unexpected_answers import report_skipped_check
@@ -55,7 +56,7 @@ class RolloutNodeWork(Protocol):
     site: SiteAccess
     record: NodeRecord
     history: StepHistory
-    wait_count: int
+    pauses: Pauses
     unique_operation_mark: str
 
     def show_waiting_reason(self, text: str) -> None: ...
@@ -107,8 +108,9 @@ class RolloutHazards:
     def __init__(self, work: RolloutNodeWork) -> None:
         self._work = work
         # Its plan has just read it, unless the operation is resumed.
-        self._read_at = -math.inf if work.history.unreached_steps() else time.monotonic()
-        self._waits_at_last_check: int | None = None
+        self._read_at = -math.inf if work.history.is_resumed else time.monotonic()
+        self._read_at_pause = work.pauses.count
+        self._pauses_at_last_check: int | None = None
         self._commands_at_last_check = 0
         self._excused_stopped_units: frozenset[str] | None = None
         self._excused_mounts: frozenset[str] = frozenset()
@@ -136,7 +138,7 @@ class RolloutHazards:
         begun = self._started_steps(steps)
         if any(each.effect is Effect.STOPS_MACHINE for each in begun):
             return False
-        return self._work.wait_count != self._waits_at_last_check or not any(map(_is_activation, begun))
+        return self._work.pauses.count != self._pauses_at_last_check or not any(map(_is_activation, begun))
 
     async def read_hazards(self, steps: Collection[Step], *, is_untouched: bool) -> list[Hazard]:
         """Return the node's hazards.
@@ -146,8 +148,9 @@ class RolloutHazards:
         work = self._work
         commands = sum(map(_runs_users_command, self._started_steps(steps)))
         has_command_run = commands != self._commands_at_last_check
-        is_first_check = self._waits_at_last_check is None
-        is_outdated = time.monotonic() - self._read_at > MAX_HAZARD_READING_AGE
+        is_first_check = self._pauses_at_last_check is None
+        has_paused = work.pauses.count != self._read_at_pause
+        is_outdated = has_paused or time.monotonic() - self._read_at > MAX_HAZARD_READING_AGE
         is_in_doubt = is_first_check and (not is_untouched or self.known_hazards(steps, is_untouched=is_untouched))
         if is_outdated or has_command_run or is_in_doubt:
             await self._read_node()
@@ -158,7 +161,7 @@ class RolloutHazards:
         found = self.known_hazards(steps, is_untouched=is_untouched)
         if self._excused_stopped_units is None:  # from now on, our own cordon must not hide a newly stopped service
             self._excused_stopped_units = frozenset(state.units_down.stopped)
-        self._waits_at_last_check, self._commands_at_last_check = work.wait_count, commands
+        self._pauses_at_last_check, self._commands_at_last_check = work.pauses.count, commands
         return found
 
     def known_hazards(self, steps: Collection[Step], *, is_untouched: bool) -> list[Hazard]:
@@ -192,4 +195,4 @@ class RolloutHazards:
         finally:
             notice.cancel()
             work.show_waiting_reason("")
-        self._read_at = time.monotonic()
+        self._read_at, self._read_at_pause = time.monotonic(), work.pauses.count

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from plasmatui.model.command import CommandError
 from plasmatui.model.words import StepResult
+from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, is_nixos_installer
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
+
+OS_RELEASE_TIMEOUT = 10.0
 
 
 def running_installer_host(work: NodeWork) -> Host:
@@ -45,3 +49,12 @@ def system_host(work: NodeWork) -> Host:
     Raises `CommandError` "ssh-refused" if the node or its address is unknown.
     """
     return work.site.hosts().system(work.node)
+
+
+async def is_installed_system_up(work: NodeWork) -> bool:
+    """Whether the node's own system accepts a login now, and is no installer that has taken over its host key."""
+    try:
+        ran = await system_host(work).run(OS_RELEASE_ARGV, timeout=OS_RELEASE_TIMEOUT)
+    except CommandError:
+        return False
+    return not is_nixos_installer(ran.out.decode(errors="replace"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Mapping
 
-from plasmatui.model.step import Effect, StepRecord
+from plasmatui.model.step import Effect, Fact, Step, StepRecord
 from plasmatui.model.words import StepResult
 
 
@@ -17,7 +17,7 @@ def last_record_by_step(steps: Iterable[StepRecord]) -> dict[str, StepRecord]:
 def was_started(step: StepRecord) -> bool:
     """Whether a step was started.
 
-    A skipped step counts as started if it has a value, which marks it as done by an earlier engine.
+    In records up to format 5, a skipped step with a value was done by an earlier engine.
     """
     return step.result is not StepResult.SKIPPED or bool(step.value)
 
@@ -47,6 +47,11 @@ class StepHistory:
         self._current_records = now
         self._ignore_before = 0.0
         self._clock_offset = time.time() - time.monotonic()
+
+    @property
+    def is_resumed(self) -> bool:
+        """Whether an earlier run has left steps, so that what they saw is old."""
+        return bool(self._earlier_records)
 
     def save_clock_offset(self) -> None:
         """Store the current offset between the wall clock and the monotonic clock.
@@ -95,6 +100,15 @@ class StepHistory:
         """Whether an earlier run finished the step."""
         prior = self._earlier_records.get(id_)
         return prior is not None and prior.result in (StepResult.DONE, StepResult.SKIPPED)
+
+    def is_superseded(self, step: Step) -> bool:
+        """Whether a step that makes `step` history has begun."""
+        return any(map(self.started_at, step.superseded_by))
+
+    def was_used(self, record: StepRecord, planned: Iterable[Step]) -> bool:
+        """Whether a step that needs `Fact.FRESH` has begun after `record`, which then no longer expires."""
+        users = (step for step in planned if Fact.FRESH in (step.needs or ()))
+        return any(self.started_at(step.id) >= record.begin for step in users)
 
     def has_started_later_step(self, id_: str, planned: tuple[str, ...]) -> bool:
         """Whether an earlier run started a step that comes after this one in the plan."""

@@ -19,7 +19,7 @@ from plasmatui.model.command import CommandError, shown
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.position import Switch
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule
 from plasmatui.nix import generations, system_history, trial_commands
@@ -50,6 +50,7 @@ from plasmatui.operations.runner.errors import LastingHazardError, NodeCancelled
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import system_host
+from plasmatui.operations.runner.system_fact_queries import read_system_facts
 from plasmatui.operations.update.activation import ACTIVATION_REFUSED_ERROR, activate
 from plasmatui.operations.update.boot_entries import (
     make_boot_default,
@@ -110,6 +111,7 @@ def plan_pin_step(node: str) -> Step:
         QUERY_TIMEOUT,
         effect=Effect.HARMLESS,
         repeatable=True,
+        leaves=Fact.LASTING,
     )
 
 
@@ -121,6 +123,7 @@ def plan_change_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tupl
         "Record the current system, for a rollback",
         f"{ssh}realpath /run/current-system/init",
         QUERY_TIMEOUT,
+        leaves=Fact.LASTING,
     )
     permanent = (
         *_delete_old_steps(node, site),
@@ -135,12 +138,14 @@ def plan_change_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tupl
             effect=Effect.HARMLESS,
             phase=Phase.SWITCH if method.is_for_next_boot else Phase.CHECK,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
         Step(
             "verify-system",
             "Check which system is running, and which boots next",
             f"{ssh}realpath /run/current-system",
             QUERY_TIMEOUT,
+            leaves=Fact.NEW_SYSTEM,
         ),
     )
     if method.is_for_next_boot:
@@ -159,6 +164,7 @@ def plan_change_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tupl
             effect=Effect.HARMLESS,
             phase=Phase.SWITCH,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
         *(
             (
@@ -196,7 +202,11 @@ def _delete_old_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
     keep = site.inventory().policy.keep_generations
     text = f"Delete old generations: keep the newest {keep}, the running one and the previous one"
     call = f"ssh {node} nix-env -p {SYSTEM_PROFILE} --delete-generations OLD..."
-    return (Step("delete-old", text, call, QUERY_TIMEOUT, effect=Effect.HARMLESS, repeatable=True),) if keep else ()
+    return (
+        (Step("delete-old", text, call, QUERY_TIMEOUT, effect=Effect.HARMLESS, repeatable=True, leaves=Fact.LASTING),)
+        if keep
+        else ()
+    )
 
 
 def has_change_begun(work: NodeWork) -> bool:
@@ -216,9 +226,7 @@ async def pinned_against_gc(work: NodeWork, target: TargetSystem) -> AsyncIterat
             system_host(work), system_history.add_gc_root_argv(target.system, "new"), timeout=QUERY_TIMEOUT, check=True
         )
 
-    # Else version 0.2.0 began it, and it may not answer now.
-    if work.history.was_done_earlier("pin") or not has_change_begun(work):
-        await work.run_change_step("pin", pin)
+    await work.run_change_step("pin", pin)
     try:
         yield
     except (NodeFailedError, NodeCancelledError):
@@ -314,9 +322,6 @@ async def _read_starting_state(
     Raises:
         NodeFailedError: `NO_ROLLBACK_ERROR`, "generation-drift", "refused".
     """
-    begun_by_version_020 = work.committed and not work.history.was_done_earlier("read-running")
-    if begun_by_version_020 and (first := work.saved_step_value("read-system", OldSystem)) is not None:
-        return StartingState(first, target.system)
 
     async def read() -> StartingState:
         state = boot_state or await read_boot_state(work.node, work.site, target.system)
@@ -348,15 +353,13 @@ async def _try_new_system(work: NodeWork, change: SystemChange) -> str:
     Return the remaining problems of an unhealthy node that is being rolled back, else "".
     """
     method = change.method
-    if work.history.was_done_earlier("pin-old") or not work.committed:
-        await work.run_change_step("pin-old", lambda: _pin_and_mark_old_system(work, change))
+    await work.run_change_step("pin-old", lambda: _pin_and_mark_old_system(work, change))
     unhealthy = ""
     if method.reboot_rule is not RebootRule.INSTEAD:
         await run_live_trial(work, change)
         if why_not_activated_live(work):
             work.skip_step("see-health", "it is running its old system")
         elif work.history.was_started_earlier("check-reboot"):  # it may be rebooting
-            work.record_as_done_earlier("see-health")
             unhealthy = work.saved_step_value("see-health", str) or ""
         else:
             unhealthy = await pass_health_gate(work, change, "see-health", is_last=False)
@@ -447,10 +450,18 @@ async def _make_permanent(work: NodeWork, change: SystemChange, *, live: bool) -
     if keep := work.site.inventory().policy.keep_generations:
         await work.run_change_step("delete-old", lambda: _delete_old_generations(work, change, keep))
     await work.run_change_step("switch", lambda: _write_new_default(work, change, live=live))
-    if work.history.was_done_earlier("verify-system"):  # see `pass_health_gate`
-        work.record_as_done_earlier("verify-system")
-    else:
-        await work.run_read_step("verify-system", lambda: _verify_new_system(work, change, live=live))
+    await work.run_check_step(
+        "verify-system",
+        lambda: _verify_new_system(work, change, live=live),
+        why_undone=lambda: _why_not_on_new_system(work, change, live=live),
+    )
+
+
+async def _why_not_on_new_system(work: NodeWork, change: SystemChange, *, live: bool) -> str:
+    """Read `Fact.NEW_SYSTEM`."""
+    facts = await read_system_facts(work.node, work.site)
+    is_kept = facts.profile == change.new.system and (not live or facts.base == change.new.system)
+    return "" if is_kept else "its system was changed again, after this operation had changed it"
 
 
 async def _delete_old_generations(work: NodeWork, change: SystemChange, keep: int) -> None:

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.base.files import write_atomic
 from plasmatui.model.operation import NodePlan, UpdateOrder
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.system import InputChange, LockedFlake, Pin, Renewal, flake_of
 from plasmatui.nix import lockfile
 from plasmatui.operations.runner.node_work import NodeWork
@@ -41,7 +41,13 @@ def write_lock_steps(order: UpdateOrder) -> tuple[Step, ...]:
     """Return the step of `save_renewed_lock`, if the operation renews the lock."""
     text = "Save the renewed flake.lock (done once, by the first node that is updated)"
     step = Step(
-        WRITE_LOCK_STEP, text, f"write {lockfile.LOCK_FILE_NAME}", 60.0, effect=Effect.HARMLESS, repeatable=True
+        WRITE_LOCK_STEP,
+        text,
+        f"write {lockfile.LOCK_FILE_NAME}",
+        60.0,
+        effect=Effect.HARMLESS,
+        repeatable=True,
+        leaves=Fact.LASTING,
     )
     return (step,) if order.renew_lock else ()
 

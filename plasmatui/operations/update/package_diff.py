@@ -19,7 +19,7 @@ from plasmatui.model.health import machine_word
 from plasmatui.model.judgement import describe, judge
 from plasmatui.model.nixos_version import NixosVersion, downgrade_warning, parse_version
 from plasmatui.model.operation import NodePlan, UpdateOrder
-from plasmatui.model.step import Step
+from plasmatui.model.step import Fact, Step
 from plasmatui.model.system import Mark, flake_of
 from plasmatui.model.words import without_node
 from plasmatui.nix import kernel_changes
@@ -66,7 +66,11 @@ def list_changes_step(node: str) -> Step:
     """Return the step that lists the changes. The operation's log has the full list."""
     command = f"ssh {node} nix path-info --recursive --size OLD TOPLEVEL"
     return Step(
-        "see-changes", "List which packages change, and by how much the system grows", command, 2 * CLOSURE_READ_TIMEOUT
+        "see-changes",
+        "List which packages change, and by how much the system grows",
+        command,
+        2 * CLOSURE_READ_TIMEOUT,
+        leaves=Fact.LASTING,
     )
 
 

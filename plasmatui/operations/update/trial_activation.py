@@ -9,7 +9,7 @@ import msgspec
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.step import Effect, Phase, Step
+from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.nix import generations, trial_commands
 from plasmatui.nix.switch_outcome import SwitchOutcome, SwitchResult
 from plasmatui.nix.tools import OutputError
@@ -72,12 +72,8 @@ class LiveTrialResult(msgspec.Struct, frozen=True):
 
 
 def live_trial_result(work: NodeWork) -> LiveTrialResult:
-    """Return the saved result of the trial activation, the step `test`.
-
-    Versions up to 0.6.0 saved only the refusal's text.
-    """
-    stored = work.saved_step_value("test", object) or ""
-    return LiveTrialResult(stored) if isinstance(stored, str) else msgspec.convert(stored, LiveTrialResult)
+    """Return the saved result of the trial activation, the step `test`."""
+    return work.saved_step_value("test", LiveTrialResult) or LiveTrialResult()
 
 
 def why_not_activated_live(work: NodeWork) -> str:
@@ -101,6 +97,8 @@ def live_trial_steps(method: ChangeMethod, node: str) -> tuple[Step, ...]:
             effect=Effect.INTERRUPTS,
             phase=Phase.SWITCH,
             repeatable=True,
+            needs=(Fact.EMPTY, Fact.FRESH),
+            leaves=Fact.LASTING,
         ),
         Step(
             "test",
@@ -109,12 +107,15 @@ def live_trial_steps(method: ChangeMethod, node: str) -> tuple[Step, ...]:
             trial_commands.ACTIVATION_TIMEOUT + self_recovery_timeout(method),
             proof="systemd on the node reports that the activation has succeeded",
             effect=Effect.INTERRUPTS,
+            needs=(Fact.EMPTY,),
+            leaves=Fact.LASTING,
         ),
         Step(
             "see-ssh",
             "Check that the new system accepts a new SSH connection",
             f"{ssh}realpath /run/current-system",
             self_recovery_timeout(method) + QUERY_TIMEOUT,
+            superseded_by=("disarm",),
         ),
         Step(
             "disarm",
@@ -123,6 +124,7 @@ def live_trial_steps(method: ChangeMethod, node: str) -> tuple[Step, ...]:
             QUERY_TIMEOUT,
             effect=Effect.HARMLESS,
             repeatable=True,
+            leaves=Fact.LASTING,
         ),
     )
 
@@ -167,10 +169,8 @@ async def _arm_activate_disarm(work: NodeWork, change: SystemChange, begin: floa
         work.save_step_value("test", LiveTrialResult(why, outcome.unstarted, outcome.warning), message=message)
     if why_not_activated_live(work):
         work.skip_step("see-ssh", "it is running its old system")
-    elif work.history.was_done_earlier("disarm"):  # it may be rebooting
-        work.record_as_done_earlier("see-ssh")
     else:
-        await work.run_read_step("see-ssh", lambda: _check_new_ssh_connection(work, change))
+        await work.run_check_step("see-ssh", lambda: _check_new_ssh_connection(work, change))
     await work.run_change_step("disarm", lambda: _remove_rollback_units(work))
 
 

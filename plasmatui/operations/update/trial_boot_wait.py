@@ -11,7 +11,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.failed import POWER_CUT
-from plasmatui.model.step import Case, Effect, Phase, Step
+from plasmatui.model.step import Case, Effect, Fact, Phase, Step
 from plasmatui.model.words import PowerAction, Stage
 from plasmatui.operations.disk_unlock.encrypted_boot_wait import DISK_LOCKED_FINDING
 from plasmatui.operations.power.boot_after_command import boot_started_by
@@ -49,6 +49,8 @@ def force_boot_steps(node: str, site: SiteAccess) -> tuple[Step, ...]:
         effect=Effect.STOPS_MACHINE,
         phase=Phase.REBOOT,
         case=Case.FAILED,
+        needs=(),
+        leaves=Fact.LASTING,
     )
     return (step,)
 

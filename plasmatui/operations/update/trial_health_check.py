@@ -37,16 +37,21 @@ from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.remote.units import read_units
 
 
+def is_change_verified(work: NodeWork) -> bool:
+    """Whether an earlier run has verified the new system.
+
+    The node may then have its work again, so it is neither judged again nor rolled back without a drain.
+    """
+    return work.history.was_done_earlier("verify-system")
+
+
 async def pass_health_gate(work: NodeWork, change: SystemChange, step: str, *, is_last: bool) -> str:
     """Run `step`, which waits until the node is healthy.
 
     Return the remaining problems of an unhealthy node that is being rolled back, else "". `is_last` means that no
     reboot can follow.
     """
-    # Once the system is verified, the node may have its work again, and must not be rolled back without a drain.
-    if work.history.was_done_earlier("verify-system") and work.history.was_done_earlier(step):
-        work.record_as_done_earlier(step)
-    else:
+    if not is_change_verified(work):
         work.save_step_value(
             step, await run_gate_step(work, step, lambda: _wait_until_healthy(work, change, is_last=is_last))
         )

@@ -14,7 +14,7 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.step import Case, Effect, Phase, Step
+from plasmatui.model.step import Case, Effect, Fact, Phase, Step
 from plasmatui.model.words import RebootRule, Stage
 from plasmatui.nix import trial_commands
 from plasmatui.operations.health_gate.same_boot_check import (
@@ -37,6 +37,7 @@ from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.operations.update.system_change_types import ChangeMethod, SystemChange
 from plasmatui.operations.update.trial_activation import why_not_activated_live
 from plasmatui.operations.update.trial_boot_wait import force_boot_steps, wait_for_trial_boot
+from plasmatui.operations.update.trial_health_check import is_change_verified
 from plasmatui.remote.batch import StopIfFails, run_batch
 from plasmatui.remote.inconclusive_results import is_inconclusive_error, retry_while_inconclusive
 
@@ -85,6 +86,7 @@ def trial_reboot_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tup
             "Check whether it needs a reboot, such as for a new kernel, initrd or kernel parameters",
             f"{ssh}realpath /run/booted-system/kernel ...",
             QUERY_TIMEOUT,
+            leaves=Fact.LASTING,
         ),
         Step(
             "boot-once",
@@ -97,6 +99,7 @@ def trial_reboot_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tup
             phase=Phase.REBOOT,
             repeatable=True,
             case=case,
+            leaves=Fact.LASTING,
         ),
         Step(
             "read-boot",
@@ -105,6 +108,7 @@ def trial_reboot_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tup
             QUERY_TIMEOUT,
             precondition=only,
             case=case,
+            leaves=Fact.LASTING,
         ),
         Step(
             "reboot",
@@ -115,6 +119,8 @@ def trial_reboot_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tup
             proof="the boot id has changed",
             effect=Effect.STOPS_MACHINE,
             case=case,
+            needs=(Fact.EMPTY,),
+            leaves=Fact.LASTING,
         ),
         Step(
             "wait-system",
@@ -132,6 +138,7 @@ def trial_reboot_steps(method: ChangeMethod, node: str, site: SiteAccess) -> tup
             trial_commands.ACTIVATION_TIMEOUT,
             precondition=only,
             case=case,
+            leaves=Fact.LASTING,
         ),
     )
 
@@ -182,9 +189,7 @@ async def run_trial_reboot(work: NodeWork, change: SystemChange) -> bool:
     await work.run_change_step("boot-once", select_for_one_boot)
     before = await work.run_cached_read_step("read-boot", read_boot, str)
     await work.run_change_step("reboot", send_reboot, took_effect=lambda: has_rebooted_since(work, before))
-    if work.history.was_done_earlier("verify-system") and work.history.was_done_earlier("check-system"):
-        work.record_as_done_earlier("wait-system")  # see `pass_health_gate`
-    else:
+    if not is_change_verified(work):
         await wait_for_trial_boot(work, change, before)
     await work.run_cached_read_step("check-system", lambda: _check_booted_system(work, change), SystemAndBootId)
     work.site.boots.record_stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
@@ -207,6 +212,19 @@ async def _require_unchanged_by_others(
 async def read_boot_id(work: NodeWork) -> str:
     """Return the id of the node's present boot. Raises `CommandError`."""
     return await retry_while_inconclusive(system_host(work).read_boot_id)
+
+
+async def reboot_by_ssh(work: NodeWork) -> str:
+    """Run the steps `read-boot` and `reboot`, and return the id of the boot that they have ended."""
+
+    def boot() -> str:
+        return work.saved_step_value("read-boot", str) or ""
+
+    await work.run_cached_read_step("read-boot", lambda: read_boot_id(work), str)
+    await work.run_change_step(
+        "reboot", lambda: request_reboot(work, boot()), took_effect=lambda: has_rebooted_since(work, boot())
+    )
+    return boot()
 
 
 async def request_reboot(work: NodeWork, boot: str = "") -> None:

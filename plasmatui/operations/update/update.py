@@ -10,7 +10,7 @@ import msgspec
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, Order, UpdateOrder
-from plasmatui.model.step import Step
+from plasmatui.model.step import Fact, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule
 from plasmatui.operations.drain.rolling_steps import (
@@ -72,6 +72,7 @@ def plan_steps(order: UpdateOrder, node: str, site: SiteAccess) -> tuple[Step, .
             "Read which system is running, and which boots next",
             f"ssh {node} realpath /run/current-system/init",
             QUERY_TIMEOUT,
+            leaves=Fact.LASTING,
         ),
         build,
         plan_pin_step(node),
@@ -125,6 +126,7 @@ async def _with_running_system(plan: NodePlan, site: SiteAccess) -> NodePlan:
     waves=_plan_waves,
     depends_on_running_system=True,
     uses_canary=True,
+    promises=(Fact.NEW_SYSTEM, Fact.STOPPED),
 )
 async def update(work: NodeWork, order: UpdateOrder) -> None:
     """Update the node to its new system, or leave it as it was."""

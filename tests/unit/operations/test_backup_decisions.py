@@ -160,19 +160,6 @@ async def test_resumed_restore_does_not_roll_back_a_finished_service(monkeypatch
     assert restore.roll_back_data.called is not was_healthy
 
 
-@pytest.mark.parametrize("operation", [restore.restore, recover_cluster.recover_cluster])
-@pytest.mark.parametrize(
-    ("done", "state", "stops"), [((), "active", True), ((), "inactive", False), (("place-app",), "active", False)]
-)
-async def test_data_is_not_swapped_under_a_service_that_was_started_again(
-    monkeypatch, work, operation, done, state, stops
-):
-    work.earlier("stop-app", *done)
-    answer(monkeypatch, restore.temporary_service_stop, read_unit=[Unit(state), Unit("inactive")])
-    await operation(work, Mock())
-    assert ("stop-app" in work.acts) is stops
-
-
 @pytest.mark.parametrize("after_the_copy", ["", "app is running"])
 async def test_cluster_that_returns_during_the_copy_is_not_recovered(monkeypatch, work, after_the_copy):
     answer(monkeypatch, recover_cluster, why_cluster_is_alive=["", after_the_copy])

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
-
 import msgspec
 import pytest
 
@@ -11,8 +9,6 @@ from plasmatui.journal.format1_steps import upgrade_node_record
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations.health_gate.gate import record_baseline_health
-from plasmatui.operations.health_gate.verdict import HealthBaseline
 from plasmatui.operations.rollback.automatic_rollback import RollbackReason
 from plasmatui.operations.rollback.rollback import ChosenGeneration
 from plasmatui.operations.update.change_system import StartingState
@@ -43,19 +39,3 @@ def test_a_message_becomes_the_value_of_its_step(id_, message, value):
     step = StepRecord(id_, "", "", 1.0, 2.0, StepResult.DONE, message)
     (read,) = upgrade_node_record(NodeRecord("node01", OperationState.RUNNING, steps=(step,))).steps
     assert msgspec.json.decode(read.value, type=type(value)) == value
-
-
-BEFORE = HealthBaseline(services=("etcd", "sshd"), votes=("etcd",), failed=("a@b:c.service",), works=("yes",))
-AS_TEXT = (
-    "services: etcd sshd; groups: -; votes: etcd; failed: a@b:c.service; checks: -; unwell: -; unseen: -; boot: -; "
-    "works: yes"
-)
-
-
-@pytest.mark.parametrize("stored", [BEFORE, AS_TEXT])
-async def test_the_health_before_an_update_is_read_back_as_a_value_and_from_the_text_of_a_release(stored):
-    async def remember(id_, read, kind):
-        return msgspec.json.decode(msgspec.json.encode(stored), type=kind)
-
-    site = SimpleNamespace(inventory=lambda: SimpleNamespace(policy=SimpleNamespace(ignore_units=())))
-    assert await record_baseline_health(SimpleNamespace(run_cached_read_step=remember, site=site)) == BEFORE

@@ -21,12 +21,12 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.retries import kept_steps, order_of_retry, plan_of_retry
-from plasmatui.model.step import Effect, Step, record_of
+from plasmatui.model.step import Effect, Fact, Step, record_of
 from plasmatui.model.system import Disk
 from plasmatui.model.words import OperationState, StepResult
 
 STEPS = {
-    name: Step(name, name, name, 1.0, effect=effect, settles=name in ("leave", "reboot"))
+    name: Step(name, name, name, 1.0, effect=effect, settles=name in ("leave", "reboot"), needs=(), leaves=Fact.LASTING)
     for name, effect in (
         ("build", Effect.LOOKS),
         ("drain", Effect.MOVES_WORK),

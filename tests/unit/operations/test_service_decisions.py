@@ -10,7 +10,7 @@ import pytest
 from plasmatui.cluster.raft import STATUS_NEVER_STARTED
 from plasmatui.cluster.service_order import ClusterConfirmation
 from plasmatui.model.command import Completed, ProgramTimeoutError
-from plasmatui.model.step import Effect, Step, StepRecord
+from plasmatui.model.step import Effect, Fact, Step, StepRecord
 from plasmatui.model.words import StepResult
 from plasmatui.operations.backup import backup, node_data, restore
 from plasmatui.operations.drain import (
@@ -111,7 +111,7 @@ async def test_drain_of_work_that_never_ends_fails_at_its_time_limit():
 
 
 def test_stopping_a_unit_that_is_no_service_of_the_inventory_disturbs_no_workload():
-    step = Step("stop", "", "", 1.0, effect=Effect.STOPS_SERVICE, service="other")
+    step = Step("stop", "", "", 1.0, effect=Effect.STOPS_SERVICE, service="other", needs=(), leaves=Fact.LASTING)
     assert workload_impact_of([step], SimpleNamespace(services={})) is WorkloadImpact.STAYS
 
 
@@ -218,4 +218,5 @@ async def test_service_that_has_started_since_the_check_is_stopped_for_its_data(
     await restore._restore_service(work, "", restore.RestoreItem(Mock(service="app"), Mock(), target, "", "", Mock()))
     data = node_data.ServiceData("app", "/srv/app", 1, False)
     await backup._back_up_service(work, Mock(live=False), Mock(codec="gzip"), data, service, Mock())
-    assert temporary_service_stop.stop_service.call_count == (2 if is_stopped else 0)
+    stops = [call for call in temporary_service_stop.stop_service.call_args_list if not call.kwargs.get("skipped")]
+    assert len(stops) == (2 if is_stopped else 0)

@@ -3,7 +3,7 @@
 import pytest
 
 from plasmatui.model.operation import NodePlan, Pace, Plan, RebootOrder, RecoverClusterOrder, RecoverOrder, Summary
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.system import Disk
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 from plasmatui.report.lines import to_plain_text
@@ -26,7 +26,7 @@ def test_wiped_disk_shows_its_contents_if_it_was_read(disk, words):
 @pytest.mark.parametrize("lines_of", [plan_summary_lines, plan_overview_lines])
 @pytest.mark.parametrize(("order", "is_safe"), [(RebootOrder(), True), (RecoverClusterOrder(), False)])
 def test_quorum_of_a_lost_cluster_is_not_called_safe(lines_of, order, is_safe):
-    step = Step("stop", "Stop etcd", "-", 60.0, effect=Effect.STOPS_SERVICE)
+    step = Step("stop", "Stop etcd", "-", 60.0, effect=Effect.STOPS_SERVICE, needs=(), leaves=Fact.LASTING)
     notes = ("etcd: the guard's note",)
     voter = NodePlan("n1", (step,), summary=Summary(votes=("etcd",)))
     text = to_plain_text(lines_of(PLAIN_GLYPHS, Plan(order, (voter,), Pace(), "", 2, notes=notes, judged=notes)))
@@ -37,7 +37,7 @@ def test_quorum_of_a_lost_cluster_is_not_called_safe(lines_of, order, is_safe):
 @pytest.mark.parametrize("lines_of", [plan_summary_lines, plan_overview_lines])
 @pytest.mark.parametrize("notes", [(), ("etcd: 2 of 3 voters are left",)])
 def test_recover_calls_quorum_safe_only_if_the_guard_was_asked(lines_of, notes):
-    step = Step("reset", "Reset", "-", 60.0, effect=Effect.STOPS_MACHINE)
+    step = Step("reset", "Reset", "-", 60.0, effect=Effect.STOPS_MACHINE, needs=(), leaves=Fact.LASTING)
     voter = NodePlan("n1", (step,), summary=Summary(votes=("etcd",)))
     plan = Plan(RecoverOrder(), (voter,), Pace(), "", 2, notes=notes, judged=notes)
     assert ("Quorum is safe." in to_plain_text(lines_of(PLAIN_GLYPHS, plan))) == bool(notes)

@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.model.command import Completed
 from plasmatui.model.node import NodeState
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.workloads import guard as guard_module
 from plasmatui.workloads.guard import WorkloadGuard, WorkloadImpact, workload_impact_of
 from plasmatui.workloads.workload import WorkloadError, caching_cluster_reads
@@ -270,7 +270,10 @@ async def test_a_node_that_was_just_reset_counts_as_out_until_its_cluster_can_kn
     ],
 )
 def test_steps_say_how_the_work_leaves(workloads_of, steps, how):
-    steps = [Step("any", "", "", 1.0, effect=effect, service=service) for effect, service in steps]
+    steps = [
+        Step("any", "", "", 1.0, effect=effect, service=service, needs=(), leaves=Fact.LASTING)
+        for effect, service in steps
+    ]
     assert workload_impact_of(steps, workloads_of("ceph")._inventory()) is how
 
 

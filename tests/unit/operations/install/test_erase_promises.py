@@ -154,12 +154,6 @@ async def test_every_disk_is_accounted_for(machine, names, planned, found, answe
     assert all(any(f"/dev/{name}" in line for line in machine.audited) for name in rest.split())
 
 
-def test_an_erase_without_an_account_is_not_called_complete():
-    for step in (None, SimpleNamespace(value="")):
-        work = SimpleNamespace(history=SimpleNamespace(last_record=lambda _, step=step: step))
-        assert erase.erase_summary_of(work).outcome == "retired; the audit names the erased disks"
-
-
 @pytest.mark.parametrize(
     ("name", "planned", "found", "error", "text"),
     [
@@ -272,16 +266,19 @@ async def test_only_an_idle_installer_may_lose_its_power_without_a_drain(machine
 
 
 @pytest.mark.parametrize("cancel", [False, True])
-async def test_a_cancel_during_the_last_check_of_the_installer_starts_no_erase(monkeypatch, cancel):
+async def test_a_cancel_while_the_step_is_journaled_starts_no_erase(monkeypatch, cancel):
     async def run_change_step(_, action, *, stop, **__):
-        monkeypatch.setattr(erase, "check_installer", AsyncMock(side_effect=lambda _: cancel and stop()))
+        if cancel:
+            stop()
         await action()
 
     for name in ("boot_to_installer", "start_erasing", "_wait_for_erase"):
         monkeypatch.setattr(erase, name, AsyncMock())
     monkeypatch.setattr(erase, "running_installer_host", Mock())
     prepared = (erase.EraseTask(OWN),), erase.EraseSummary(("sda",))
-    work = Mock(run_read_step=AsyncMock(return_value=prepared), run_change_step=run_change_step)
+    work = Mock(
+        run_read_step=AsyncMock(return_value=prepared), run_check_step=AsyncMock(), run_change_step=run_change_step
+    )
     work.history.was_started_earlier.return_value = False
     with pytest.raises(NodeCancelledError, match="nothing was erased") if cancel else contextlib.nullcontext():
         await erase.erase(work, NodeDisks("n1", ()))

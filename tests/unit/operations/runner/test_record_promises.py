@@ -11,7 +11,7 @@ import pytest
 from plasmatui.engine.operations.recorder import JournalRecorder
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import NodePlan
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.operations.power import boot_service_control
 from plasmatui.operations.runner import writability_check
 from plasmatui.operations.runner.installer_offer_cleanup import withdraw_boot_offer
@@ -63,7 +63,9 @@ async def test_a_step_needs_only_the_files_that_it_writes(tmp_path, monkeypatch,
         jobs_dir=tmp_path / "not/yet",
         inventory=lambda: SimpleNamespace(path=tmp_path / host.inventory),
     )
-    found = await writability_check.why_records_unwritable([Step("", "", "", 1.0, effect=effect)], site)
+    found = await writability_check.why_records_unwritable(
+        [Step("", "", "", 1.0, effect=effect, needs=(), leaves=Fact.LASTING)], site
+    )
     assert problem in found.message if problem else found is None
 
 

@@ -1,0 +1,236 @@
+"""Reads again what earlier steps have left, before a step that needs it, and before an operation reports "done".
+
+History says what was done, and never what is: while an operation waits, a colleague may put work on a drained node, or
+start a stopped service.
+
+    read what the step needs --> holds? --yes--> guard --> step
+       ^                           | no
+       |                           +--> a repeatable step gives it: repeat that step, once
+    any pause                      +--> otherwise: hold, and say what has changed
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from dataclasses import dataclass
+from typing import Final, Protocol
+
+from plasmatui.model.command import CommandError
+from plasmatui.model.step import Effect, Fact, Step
+from plasmatui.model.words import without_node
+from plasmatui.operations.runner.errors import (
+    ANSWER_CONTINUE,
+    ANSWER_REPEAT,
+    ANSWER_STOP,
+    STOP_CHOICE,
+    NodeFailedError,
+)
+from plasmatui.operations.runner.pauses import Pauses
+from plasmatui.operations.runner.step_history import StepHistory
+from plasmatui.workloads.workload import caching_cluster_reads
+
+FactReader = Callable[[], Awaitable[str]]
+"""Reads whether a fact still holds. Returns "" if it does, or else what has changed, such as "it has 1 VM again".
+Raises `UnreadableFactError` or `CommandError` if that is not known."""
+
+READ_TIMEOUT: Final = 90.0
+"""Seconds for one reading of one fact."""
+UNREADABLE_TIMEOUT: Final = 120.0
+"""Seconds for which a fact that cannot be read is asked for again, before a person is asked."""
+POLL_INTERVAL: Final = 3.0
+
+_EFFECTS_THAT_HIDE_FACT: Final = {
+    Fact.EMPTY: (Effect.STOPS_MACHINE, Effect.INTERRUPTS, Effect.STOPS_SERVICE),
+    Fact.STOPPED: (Effect.STOPS_MACHINE,),
+}
+"""Our own steps after which it is no surprise that a fact cannot be read. A node that we have stopped runs no VM."""
+
+
+class UnreadableFactError(Exception):
+    """It is not known whether a fact still holds. The message says why."""
+
+
+class AskingNodeWork(Protocol):
+    """The part of `NodeWork`'s interface that `StepFacts` needs."""
+
+    node: str
+    history: StepHistory
+    pauses: Pauses
+
+    def log(self, text: str) -> None: ...
+
+    def show_waiting_reason(self, text: str) -> None: ...
+
+    async def ask_operator(self, question: str, answers: Mapping[str, str], *, undisturbed: bool) -> str: ...
+
+
+@dataclass
+class _LeftFact:
+    """A fact that a step has left.
+
+    Attributes:
+        read: None for `Fact.FRESH`. repeat: runs the step again, as part of a rollback or not; None if it must not.
+        seen_at: `StepFacts._moment` when it was last known to hold. None: not since the engine started.
+    """
+
+    step: Step
+    read: FactReader | None
+    repeat: Callable[[bool], Awaitable[object]] | None
+    seen_at: tuple[int, int] | None
+
+
+@dataclass(frozen=True)
+class _Doubt:
+    """A fact that no longer holds, or with `is_unreadable`, that cannot be read."""
+
+    fact: _LeftFact
+    text: str
+    is_unreadable: bool = False
+
+
+class StepFacts:
+    """Knows which facts the steps of one node have left, and how to read each again.
+
+    Args:
+        is_repair: the operation exists for sick nodes, so a fact that cannot be read never holds it.
+    """
+
+    def __init__(self, work: AskingNodeWork, *, is_repair: bool) -> None:
+        self._work = work
+        self._is_repair = is_repair
+        self._fact_by_step: dict[str, _LeftFact] = {}
+        self._disruption_count = 0
+
+    def add(
+        self, step: Step, read: FactReader | None, repeat: Callable[[bool], Awaitable[object]] | None, *, is_seen: bool
+    ) -> None:
+        """Remember what `step` has left. `is_seen`: the step has just run, and not in an earlier engine."""
+        if step.leaves in (None, Fact.LASTING):
+            return
+        assert read is not None or step.leaves is Fact.FRESH, f"the step {step.id} must say how its fact is read"
+        self._fact_by_step[step.id] = _LeftFact(step, read, repeat, self._moment if is_seen else None)
+
+    def forget(self, *facts: Fact) -> None:
+        """Stop expecting these facts, because the operation itself ends them."""
+        self._fact_by_step = {id_: left for id_, left in self._fact_by_step.items() if left.step.leaves not in facts}
+
+    def on_step_begun(self, step: Step) -> None:
+        self._disruption_count += step.effect.disturbs
+        if Fact.FRESH in (step.needs or ()):
+            self.forget(Fact.FRESH)
+
+    async def require_needs(self, step: Step, repeated: set[str], *, restores: bool) -> None:
+        """Read what `step` needs, and restore it or hold the node until it is there.
+
+        All of that counts as a pause, so the caller then checks everything again.
+
+        Args:
+            repeated: ids of the steps that were repeated for this one already. Further ones are added.
+            restores: the step is part of a rollback.
+
+        Raises:
+            NodeFailedError: "refused". NodeCancelledError: the operation was cancelled.
+        """
+        needs = step.needs or ()
+        facts = [left for left in self._fact_by_step.values() if left.step.leaves in needs and left.read]
+        doubt = await self._find_doubt(facts, tolerates_unreadable=self._is_repair or restores)
+        if doubt is not None:
+            if text := await self._try_to_restore(doubt, repeated, restores=restores):
+                await self._ask_operator(f'{text}. The next step is "{step.text}"', doubt, may_waive=not step.destroys)
+                repeated.clear()
+        elif Fact.FRESH in needs:
+            await self._repeat_expired_steps(restores=restores)
+
+    async def require_promises(self, promises: Collection[Fact]) -> None:
+        """Read what the operation has promised, unless nothing has happened since a step saw it.
+
+        Raises: as `require_needs`.
+        """
+        repeated: set[str] = set()
+        while True:
+            promised = (left for left in self._fact_by_step.values() if left.step.leaves in promises)
+            unseen = [left for left in promised if left.seen_at != self._moment]
+            if (doubt := await self._find_doubt(unseen, tolerates_unreadable=self._is_repair)) is None:
+                return
+            text = await self._try_to_restore(doubt, repeated, restores=False)
+            if text and not doubt.is_unreadable:
+                raise NodeFailedError("refused", text)
+            if text:
+                await self._ask_operator(f"{text}. All steps have ended", doubt, may_waive=True)
+
+    @property
+    def _moment(self) -> tuple[int, int]:
+        """A value that changes with each pause and each disruptive step."""
+        return self._work.pauses.count, self._disruption_count
+
+    async def _repeat_expired_steps(self, *, restores: bool) -> None:
+        for left in tuple(self._fact_by_step.values()):
+            is_expired = left.seen_at is None or left.seen_at[0] != self._work.pauses.count
+            if left.step.leaves is Fact.FRESH and left.repeat is not None and is_expired:
+                await left.repeat(restores)
+
+    async def _find_doubt(self, facts: Collection[_LeftFact], *, tolerates_unreadable: bool) -> _Doubt | None:
+        """Return the first of `facts` that no longer holds, or else the first that stays unreadable."""
+        deadline = time.monotonic() + UNREADABLE_TIMEOUT
+        try:
+            while True:
+                with caching_cluster_reads():
+                    doubts = [doubt for left in facts if (doubt := await self._read(left)) is not None]
+                if changed := [doubt for doubt in doubts if not doubt.is_unreadable]:
+                    return changed[0]
+                unexplained = [doubt for doubt in doubts if not self._has_own_step_hidden(doubt.fact.step)]
+                if tolerates_unreadable or not unexplained:
+                    return None
+                if time.monotonic() >= deadline:
+                    return unexplained[0]
+                self._work.show_waiting_reason(f"waiting: {unexplained[0].text}")
+                await asyncio.sleep(POLL_INTERVAL)
+        finally:
+            self._work.show_waiting_reason("")
+
+    async def _read(self, left: _LeftFact) -> _Doubt | None:
+        assert left.read is not None
+        moment = self._moment
+        try:
+            async with asyncio.timeout(READ_TIMEOUT):
+                change = await left.read()
+        except (UnreadableFactError, CommandError, TimeoutError) as error:
+            why = error.fault if isinstance(error, CommandError) else str(error) or "there is no answer"
+            text = f'it is unknown whether "{left.step.text}" still holds: {without_node(why, self._work.node)}'
+            return _Doubt(left, text.removesuffix("."), is_unreadable=True)
+        left.seen_at = None if change else moment
+        return _Doubt(left, change) if change else None
+
+    def _has_own_step_hidden(self, step: Step) -> bool:
+        history = self._work.history
+        effects = _EFFECTS_THAT_HIDE_FACT.get(step.leaves, ()) if step.leaves else ()
+        since = history.started_at(step.id)
+        return any(history.started_at(each.id) >= (since or 1.0) for each in history.steps_with_effect(*effects))
+
+    async def _try_to_restore(self, doubt: _Doubt, repeated: set[str], *, restores: bool) -> str:
+        """Repeat the step that gives a fact, if that is allowed. Return "" if it was, or else what is wrong."""
+        work, left = self._work, doubt.fact
+        text = f"{work.node}: {doubt.text}"
+        if doubt.is_unreadable or left.repeat is None or left.step.id in repeated:
+            return text
+        repeated.add(left.step.id)
+        work.log(f'{text}, so "{left.step.text}" is repeated')
+        work.pauses.add()  # it may take an hour
+        try:
+            await left.repeat(restores)
+        except NodeFailedError as error:
+            if error.id == "refused":
+                raise
+            return f"{text}, and repeating its step has failed: {without_node(error.message, work.node).rstrip('.')}"
+        return ""
+
+    async def _ask_operator(self, question: str, doubt: _Doubt, *, may_waive: bool) -> None:
+        waiver = {ANSWER_CONTINUE: "continue anyway"} if may_waive else {}
+        answers = {ANSWER_REPEAT: "check again", **waiver, **STOP_CHOICE}
+        answer = await self._work.ask_operator(question, answers, undisturbed=True)
+        if answer == ANSWER_STOP:
+            raise NodeFailedError("refused", f"{self._work.node}: {doubt.text}")
+        if answer == ANSWER_CONTINUE:
+            self._fact_by_step.pop(doubt.fact.step.id, None)
