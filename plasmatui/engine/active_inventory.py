@@ -150,6 +150,11 @@ class ActiveInventory:
             if self.has_deferred_changes:
                 await self._apply_latest()
 
+    def note_deferred_changes(self) -> None:
+        """Note which changes of the file wait for the operations that a new engine has resumed."""
+        read, used = without_sightings(self.latest), without_sightings(self.current)
+        self._frozen_entries.with_frozen_entries(read, used, frozenset())
+
     def has_new_addresses(self) -> bool:
         """Whether the boot servers have seen a router's DHCP server assign an address since the last call."""
         return self._router_addresses.have_changed(self.latest)

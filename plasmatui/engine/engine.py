@@ -7,7 +7,7 @@ import contextlib
 import logging
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -38,7 +38,7 @@ from plasmatui.engine.identity.known_machines import KnownMachines
 from plasmatui.engine.identity.node_folder_mover import NodeFolderMover
 from plasmatui.engine.identity.rename_tracker import RenameTracker
 from plasmatui.engine.operations.failed_operations import FailedOperations
-from plasmatui.engine.operations.frozen_inventory_entries import FrozenEntries
+from plasmatui.engine.operations.frozen_inventory_entries import FrozenEntries, with_entries_of_unfinished
 from plasmatui.engine.operations.incompatible_operations import IncompatibleOperations
 from plasmatui.engine.operations.inventory_edit_writer import InventoryChanges
 from plasmatui.engine.operations.lifecycles import LifecycleTracker
@@ -88,13 +88,15 @@ from plasmatui.model import wire
 from plasmatui.model.boot import Signal
 from plasmatui.model.event import AuditLine, ConsoleChanged, Event, LifecycleChanged, RunningFlagsSeen, StageSeen
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import Origin, Pace
+from plasmatui.model.operation import OperationRecord, Origin, Pace
 from plasmatui.model.rows import KEPT_OPERATIONS
 from plasmatui.model.words import Lifecycle, Power
+from plasmatui.operations.format5_operations import upgrade_operation
 from plasmatui.operations.runner.node_in_use import set_times_entered_service, times_entered_service
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError
+from plasmatui.pxe.builtin.router_assigned_addresses import without_sightings
 from plasmatui.remote.fence import with_fencing_token
 from plasmatui.workloads.guard import WorkloadGuard
 from plasmatui.workloads.registry import WorkloadRegistry
@@ -433,17 +435,22 @@ class Engine:
         # The logs and jobs of operations outlive a lost journal.
         highest_on_disk = await asyncio.to_thread(highest_operation_number, (paths.operations, paths.jobs))
         numbers.last_operation = max(numbers.last_operation, highest_on_disk)
-        engine = cls(paths, inventory, backend, journal, numbers, idle, shared_store)
+        unfinished = await journal.read_unfinished_operations()
+        in_use = with_router_addresses(with_entries_of_unfinished(without_sightings(inventory), unfinished))
+        engine = cls(paths, in_use, backend, journal, numbers, idle, shared_store)
+        engine._active_inventory.latest = engine._active_inventory.current if in_use == inventory else inventory
         journal.on_problem = engine._on_journal_problem
         if journal_loss:
             engine.lost_journal.record_loss(journal_loss)
         for text in early_problems:
             engine._on_journal_problem(text)
         engine._crashing_jobs.start()
-        await engine._restore_and_start(before_serving)
+        await engine._restore_and_start(unfinished, before_serving)
         return engine
 
-    async def _restore_and_start(self, before_serving: Callable[[Engine], None]) -> None:
+    async def _restore_and_start(
+        self, unfinished: Sequence[OperationRecord], before_serving: Callable[[Engine], None]
+    ) -> None:
         events = await self._journal.read_events("", 0, MAX_KEPT_EVENTS)
         operations = await self._journal.read_operation_summaries(KEPT_OPERATIONS)
         self._store.record_engine_start(__version__)
@@ -472,7 +479,14 @@ class Engine:
             self._shared_facts.upload_facts_missing_from_store(self._coordinator.facts)
         self._has_restored_state = True
         kept = (self._paths.operations, self._paths.jobs)
-        await self._previous_engine.resume_operations(self._runner, self._incompatible_operations, self._recorder, kept)
+        await self._previous_engine.resume_operations(
+            [upgrade_operation(record, self._active_inventory.current) for record in unfinished],
+            self._runner,
+            self._incompatible_operations,
+            self._recorder,
+            kept,
+        )
+        self._active_inventory.note_deferred_changes()
         self._lifecycles.end_stale_lifecycles()
         self._hardware_monitor.apply_inventory()
         self._start_background_tasks(kept)

@@ -217,8 +217,6 @@ _PHASE_BY_FIRST_STEP: Final = {id_: phase for phase, ids in _FIRST_STEPS_BY_PHAS
 _DONE_BEFORE_MESSAGES: Final = ("done before", "its turn had come before the engine was restarted")
 """Messages that marked a step as skipped although an earlier engine had done it."""
 
-_WAS_READY_MESSAGE: Final = "empty; it was ready"
-
 
 def upgrade_node_record(node: NodeRecord) -> NodeRecord:
     """Return a node's record of format 1 with the fields of today."""
@@ -230,9 +228,7 @@ def upgrade_node_record(node: NodeRecord) -> NodeRecord:
         )
         effect = _EFFECT_BY_STEP.get(pattern, default_effect)
         phase = _PHASE_BY_FIRST_STEP.get(pattern, steps[-1].phase if steps else Phase.PREPARE)
-        steps.append(
-            replace(step, effect=effect, service=service, phase=phase, value=_value_from_message(step, effect))
-        )
+        steps.append(replace(step, effect=effect, service=service, phase=phase, value=_value_from_message(step)))
     return replace(node, steps=tuple(steps), phases=Phases().of(steps, node.state))
 
 
@@ -245,49 +241,13 @@ def _split_step_id(step_id: str) -> tuple[str, str]:
     return step_id, ""
 
 
-def _value_from_message(step: StepRecord, effect: Effect) -> str:
-    """Return as JSON what a step kept in its message for a restart."""
+def _value_from_message(step: StepRecord) -> str:
+    """Return as JSON what a step kept in its message. A retry of an installation needs that."""
     message = step.message
     if step.result is StepResult.SKIPPED:
         return "true" if message.startswith(_DONE_BEFORE_MESSAGES) else ""
     if step.result is not StepResult.DONE:
         return ""
-    if effect is Effect.MOVES_WORK:
-        boot = message.removeprefix(_WAS_READY_MESSAGE).strip().removeprefix("(boot ").removesuffix(")")
-        return json.dumps({"boot": boot}) if message.startswith(_WAS_READY_MESSAGE) else ""
     if step.id == "install":
         return json.dumps(message) if message.startswith("/") else ""
-    if step.id == "check-node" or step.id.startswith("read-group-"):
-        return message
-    if step.id == "read-generations" and not message:
-        return ""
-    return json.dumps(_value_of_system_change_step(step.id, message))
-
-
-def _value_of_system_change_step(step_id: str, message: str) -> object:
-    """Return the value of a step that changes a node's system; for other steps, the message."""
-    first, _, rest = message.partition(" ")
-    if step_id == "read-system" and first.isdecimal():
-        return _parse_old_system(message)
-    if step_id == "read-running":
-        return {"runs": first, "old": _parse_old_system(rest)}
-    if step_id == "read-generations" and first.isdecimal():
-        system, _, mark = rest.partition(" ")
-        return {"number": int(first), "system": system, "ran_healthy": mark == "good"}
-    if step_id == "check-why":
-        return {"id": first, "message": rest}
-    if step_id == "check-reboot":
-        return {"reboots": message != "nothing that a reboot changes"}
-    if step_id == "test" and not message.startswith("it cannot be activated live"):
-        return ""
-    return message
-
-
-def _parse_old_system(text: str) -> dict[str, object]:
-    number, default, running, specialisation = [*text.split(" ", 3), "", "", ""][:4]
-    return {
-        "number": int(number) if number.isdecimal() else 0,
-        "default": default,
-        "running": running or default,
-        "specialisation": specialisation,
-    }
+    return json.dumps(message)

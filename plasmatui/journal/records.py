@@ -21,6 +21,9 @@ from plasmatui.model.words import OperationState, StepResult
 
 DECODE_ERRORS = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 
+OLDEST_CONTINUED_VERSION = [0, 14]
+"""An unfinished operation of an older version is held for a person."""
+
 
 class _StepOutline(msgspec.Struct):
     id: str
@@ -86,13 +89,17 @@ def interpret_decoded_record(record: OperationRecord, *, has_ended: bool, unknow
     unknown_reason = unknown_reason or _why_cannot_continue(record)
     if record.format < 2:
         record = replace(record, nodes=tuple(map(upgrade_node_record, record.nodes)))
+    ways = f"Start plasmatui {record.program} to continue it, or release its nodes"
+    if not (unknown_reason or has_ended) and _parse_version(record.program) < OLDEST_CONTINUED_VERSION:
+        unknown_reason = "its record does not say enough to check that it would act on the right machines"
+        ways = "Release its nodes, and then put them back into service"
     if not unknown_reason:
         return record
     if has_ended:
         return _with_state(record, OperationState.FAILED, unknown_reason=unknown_reason)
     text = (
-        f"started by plasmatui {record.program}; this version cannot continue it: {unknown_reason}. Start plasmatui "
-        f"{record.program} to continue it, or release its nodes: plasmatui ops cancel {record.number}"
+        f"started by plasmatui {record.program}; this version cannot continue it: {unknown_reason}. {ways}: "
+        f"plasmatui ops cancel {record.number}"
     )
     return _with_state(record, OperationState.HELD, unknown_reason=unknown_reason, hold_reason=text)
 

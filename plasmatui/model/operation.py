@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from plasmatui.model.binding import BoundEntry
 from plasmatui.model.consequences import Consequences, GuardVerdict, Loss, SharedDetail, Work
 from plasmatui.model.orders import Order as Order
 from plasmatui.model.orders.backup import BackupOrder as BackupOrder
@@ -254,6 +255,8 @@ class NodeRecord(msgspec.Struct, frozen=True):
         position: where it stood when it failed. None unless it has failed in its steps, and in records of 0.13.0.
         notes: until it ends: its `message` without what it waits for, which the next engine continues with.
         is_being_cancelled: a cancel waits for the end of its running step.
+        entry: the machine that it works on. None while it is queued behind another operation, and once it has ended.
+        holds_turn: the other nodes wait for it, although the operation has no waves.
     """
 
     node: str
@@ -281,6 +284,8 @@ class NodeRecord(msgspec.Struct, frozen=True):
     position: NodePosition | None = None
     notes: str = ""
     is_being_cancelled: bool = False
+    entry: BoundEntry | None = None
+    holds_turn: bool = False
 
     @property
     def whole_question(self) -> str:
@@ -321,7 +326,7 @@ NOWHERE = Origin()
 SHOWN_OUTPUT = 4_000_000
 """Bytes of one node's output in an operation that are kept whole. Of more, this beginning and the end are kept."""
 
-RECORD_FORMAT = 5
+RECORD_FORMAT = 6
 """Increase this if an older program would misread changed records. That program then holds the operations that it
 cannot continue."""
 

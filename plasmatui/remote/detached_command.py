@@ -189,7 +189,7 @@ class DetachedCommand:
             MustProduceOutput((*exists, directory)),
             _UNIT_STATE_ARGV,  # before the rest, which is complete when the unit ends
             ("cat", f"{directory}/status"),
-            ("sh", "-c", scripts.LIST_CHILDREN_SCRIPT, "command-children", directory, COMMAND_UNIT),
+            ("sh", "-c", scripts.LIST_CHILDREN_SCRIPT, "command-children", directory),
             ("sh", "-c", scripts.READ_OUTPUT_SCRIPT, "command-output", directory, str(position)),
             MustProduceOutput((*exists, f"{directory}/cut")),
         )

@@ -8,7 +8,6 @@ The command's directory has these files:
     status       its exit status            released                 a person has said not to wait for its children
     output.N     a part of its output, which begins at the position N. Only the last two parts are kept.
     cut          output could not be stored
-    script       only if 0.10.0 has started the command. Its output is then in the journal.
 
 Sources: systemd-run(1), systemd.scope(5), cgroups(7), dd(1p).
 """
@@ -97,13 +96,12 @@ a scope too, because systemd cannot start the unit again while a process remains
 
 LIST_CHILDREN_SCRIPT: Final = """
 cd "$1" 2>/dev/null && grep -qs '[0-9]' status && [ ! -e released ] || exit 0
-if [ -e script ]; then group=$2; else group=${1##*/}.scope; fi
-grep -lsF "/$group" /proc/[0-9]*/cgroup | head -n 100 | while IFS=/ read -r _ _ pid _; do
+grep -lsF "/${1##*/}.scope" /proc/[0-9]*/cgroup | head -n 100 | while IFS=/ read -r _ _ pid _; do
     name=$(cat "/proc/$pid/comm" 2>/dev/null) && echo "$pid $name"
 done
 exit 0
 """
-"""Prints `PID NAME` for each process that the command has left behind. Arguments: the directory, and the unit."""
+"""Prints `PID NAME` for each process that the command has left behind. Argument: the directory."""
 
 _ENTER_ACTIVE_DIRECTORY_SCRIPT: Final = """
 supervisor=$(systemctl show --property=MainPID "$1") || exit
@@ -116,7 +114,7 @@ none."""
 
 ACTIVE_COMMAND_SCRIPT: Final = f"""{_ENTER_ACTIVE_DIRECTORY_SCRIPT}
 has_ended || {{ echo running; exit 0; }}
-set -- "$PWD" "$1"
+set -- "$PWD"
 {LIST_CHILDREN_SCRIPT}"""
 """Prints `running` while a command runs, and afterwards the same as `LIST_CHILDREN_SCRIPT`. Argument: the unit."""
 
@@ -130,13 +128,6 @@ while [ "$(systemctl show --property=LoadState "$1")" = LoadState=loaded ]; do s
 READ_OUTPUT_SCRIPT: Final = f"""
 cd "$1" 2>/dev/null || exit 0
 position=$2
-if [ -e script ]; then
-    journalctl --sync
-    echo "$position"
-    journalctl --output=cat --all --quiet --identifier="${{1##*/}}" |
-        tail -c +$((position - {FIRST_OUTPUT_POSITION} + 1)) | head -c {MAX_READ_BYTES}
-    exit 0
-fi
 # The collector may remove a part at any time, so both are opened first.
 set -- output.*
 command exec 3<"$1" 4<"${{2:-/dev/null}}" || exit 0

@@ -13,6 +13,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from plasmatui import __version__
 from plasmatui.engine.boots.boot_tracker import BootTracker
 from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.engine.server import outbound
@@ -72,7 +73,8 @@ async def opened(path):
 
 def power(number, state, rows):
     order = PowerOrder(PowerAction.ON)
-    return OperationRecord(number, order, "anna", "", 1.0, state, tuple(rows), Pace(), format=RECORD_FORMAT)
+    version = {"program": __version__, "format": RECORD_FORMAT}
+    return OperationRecord(number, order, "anna", "", 1.0, state, tuple(rows), Pace(), **version)
 
 
 async def test_a_journal_that_locked_everybody_out_opens_whole(start, private_directories):
@@ -89,13 +91,13 @@ async def test_a_journal_that_locked_everybody_out_opens_whole(start, private_di
             assert holds(msgspec.to_builtins((await client.ask(request)).operations), stored[::-1])
 
 
-async def test_old_steps_get_their_effect_phase_and_value(private_directories):
+async def test_old_steps_get_their_effect_and_phase(private_directories):
     journal = await opened(old_journal(private_directories, [old_update(1, 1)]))
     (record,) = await journal.read_operations(1)
     await journal.close()
     steps = {step.id: step for step in record.nodes[0].steps}
     assert (steps["stop-etcd"].effect, steps["stop-etcd"].service) == (Effect.STOPS_SERVICE, "etcd")
-    assert (steps["drain-k8s"].effect, steps["drain-k8s"].value) == (Effect.MOVES_WORK, '{"boot": "7"}')
+    assert steps["drain-k8s"].effect is Effect.MOVES_WORK
     assert [(each.phase, each.state, each.seconds) for each in record.nodes[0].phases][2:4] == [
         (Phase.DRAIN, PhaseState.DONE, 14.0),
         (Phase.SWITCH, PhaseState.DONE, 14.0),

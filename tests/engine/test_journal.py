@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from plasmatui import __version__
 from plasmatui.journal import pruning, sqlite
 from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.journal.sqlite import SqliteJournal
@@ -38,6 +39,7 @@ def operation(number: int, state: OperationState = OperationState.RUNNING) -> Op
         state,
         (NodeRecord("n1"),),
         Pace(),
+        program=__version__,
         size=1,
     )
 

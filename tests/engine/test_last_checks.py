@@ -107,9 +107,9 @@ async def test_a_lock_keeps_out_a_node_that_an_earlier_version_had_only_prepared
     rig, nodes = locked
     nodes.add("n1")
     prepared = (StepRecord("prepare", "prepare", "prepare", 1.0),)
-    basis = Basis(entry="another digest", lock="-")
+    basis = Basis(commands="another digest", lock="-")
     rows = tuple(NodeRecord(name, OperationState.RUNNING, steps=prepared, basis=basis) for name in ("n1", "n2"))
-    record = OperationRecord(1, ORDER, "anna", "cli", 1.0, OperationState.RUNNING, rows, Pace(), program="0.1.0")
+    record = OperationRecord(1, ORDER, "anna", "cli", 1.0, OperationState.RUNNING, rows, Pace(), program="0.14.0")
     rig.runner.resume(record, 5.0)
     assert [node.error for node in (await rig.ended()).nodes] == ["locked", ""]
     assert list(rig.world.done) == ["n2"]

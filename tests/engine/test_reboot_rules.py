@@ -15,7 +15,6 @@ from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
 from plasmatui.operations.health_gate.verdict import HealthBaseline, HealthProblem
 from plasmatui.operations.reboot import rolling_reboot, run_command
 from plasmatui.operations.reboot.reboot_need import RebootNeed
-from plasmatui.operations.runner import plan_assumptions
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.update import trial_reboot
 from plasmatui.remote import detached_command, detached_command_scripts
@@ -348,13 +347,3 @@ async def test_command_needs_root(monkeypatch):
     answer(monkeypatch, detached_command, run_batch_with_retries=(Completed(0, b"1000\n"),))
     with pytest.raises(CommandError, match="needs root"):
         await detached_command.require_root(Mock())
-
-
-def test_waiting_node_of_an_operation_of_0_10_0_has_the_commands_that_were_confirmed():
-    assert [
-        (step.id, plan_assumptions._command_as_in_0_10(step.command)) for step in run_command.command_steps(RUN, "n1")
-    ] == [
-        ("read-command-boot", "ssh n1 systemctl is-active plasmatui-run.service"),
-        ("start-command", "ssh n1 systemd-run --unit=plasmatui-run.service /bin/sh FILE"),
-        ("wait-command", "ssh n1 journalctl --identifier=plasmatui-run-MARK"),
-    ]

@@ -13,14 +13,23 @@ from plasmatui.model.expected import Expected
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.operation import NodePlan, RecoverOrder
+from plasmatui.model.repairs import Repair
 from plasmatui.model.step import StepRecord
 from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.words import Power, StepResult
 from plasmatui.operations.drain.rolling_steps import LeftOutOfServiceError
-from plasmatui.operations.recover import last_good_generation, provider_rescue, recover
+from plasmatui.operations.recover import (
+    last_good_generation,
+    provider_rescue,
+    recover,
+    recovery_plan,
+    recovery_wording,
+    repair_actions,
+)
 from plasmatui.operations.recover.node_condition import NodeCondition
 from plasmatui.operations.recover.unresponsive_node import MAX_SELF_TEST_SECONDS, Liveness, LivenessReading
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, message_with_remedy
+from plasmatui.operations.update import trial_reboot
 from plasmatui.operations.update.known_generations import KnownGenerations, SuccessfulBoot
 from tests.support.states import node
 from tests.support.stepwork import StepWork, answer, failure_of, in_turn
@@ -41,6 +50,22 @@ FAILED_UNIT, BROKEN_DEFAULT = up("backup", has_failed_unit=True), up(default_is_
 IN_INSTALLER, IN_HOSTERS_RESCUE = down(installer=Installer.SEEN), down(installer=Installer.OF_HOSTER)
 
 
+MODULES = (recover, recovery_plan, recovery_wording, repair_actions, trial_reboot)
+
+
+def replace_in_recover(monkeypatch, name, value):
+    for module in (each for each in MODULES if hasattr(each, name)):
+        monkeypatch.setattr(module, name, value)
+
+
+def answer_in_recover(monkeypatch, **results):
+    """As `answer`, for all modules of `recover` that call each function."""
+    for name, result in results.items():
+        module = next(each for each in MODULES if hasattr(each, name))
+        answer(monkeypatch, module, **{name: result})
+        replace_in_recover(monkeypatch, name, getattr(module, name))
+
+
 class Recovery(StepWork):
     """`repairs`: what was done to the machine. Each lets the node go on to the next of its `conditions`."""
 
@@ -59,31 +84,27 @@ class Recovery(StepWork):
             "with_firmware_mode",
             "record_systems_with_host_keys",
         )
-        answer(
+        answer_in_recover(
             monkeypatch,
-            recover,
             **dict.fromkeys(inert),
             system_host=host,
             read_boot_id="first",
             was_drained_by_user=False,
         )
-        answer(
+        answer_in_recover(
             monkeypatch,
-            recover,
             is_confirmed_down=False,
             find_powered_off=(),
             new_hardware_advice="NEW CARD",
             why_boot_stopped="",
         )
-        answer(
+        answer_in_recover(
             monkeypatch,
-            recover,
             wait_until_up_or_dead=LivenessReading(Liveness.UNRESPONSIVE),
             choose_target_once=(None, None),
         )
-        answer(
+        answer_in_recover(
             monkeypatch,
-            recover,
             take_out_for_maintenance=contextlib.nullcontext(),
             pinned_against_gc=contextlib.nullcontext(),
         )
@@ -96,7 +117,7 @@ class Recovery(StepWork):
             why_netboot_needs_consent="",
         )
         answer(monkeypatch, last_good_generation, describe_planned_attempts="an older generation is tried")
-        answer(monkeypatch, recover, SystemSshGoal=None)
+        answer_in_recover(monkeypatch, SystemSshGoal=None)
         answer(monkeypatch, provider_rescue, is_ssh_only_without_bmc=False)
         repairs = {
             "request_reboot": "reboot",
@@ -105,10 +126,10 @@ class Recovery(StepWork):
             "change_system": "rollback",
         }
         for function, name in repairs.items():
-            monkeypatch.setattr(recover, function, self._repair(name))
+            replace_in_recover(monkeypatch, function, self._repair(name))
         monkeypatch.setattr(last_good_generation, "boot_last_good", self._repair("last-good"))
         monkeypatch.setattr(last_good_generation, "keep_running_generation", self._repair("keep"))
-        monkeypatch.setattr(recover, "read_condition", self._observe)
+        replace_in_recover(monkeypatch, "read_condition", self._observe)
 
     def _repair(self, name):
         async def repair(*_):
@@ -130,7 +151,7 @@ class Recovery(StepWork):
 
     async def plan(self, condition):
         self.conditions = [condition]
-        _, (plan,) = await recover.complete_plans(RecoverOrder(), (NodePlan("n1"),), self.site)
+        _, (plan,) = await recovery_plan.complete_plans(RecoverOrder(), (NodePlan("n1"),), self.site)
         return plan
 
 
@@ -182,7 +203,7 @@ async def test_failure_says_what_is_left(work, conditions, unplanned, repairs, r
     ("first", "then"), [(UNHEALTHY, WELL), (UNHEALTHY, SILENT), (SILENT, UNHEALTHY), (SILENT, OFF), (OFF, WELL)]
 )
 async def test_node_that_has_changed_during_a_wait_is_not_restarted(work, monkeypatch, first, then):
-    answer(monkeypatch, recover, read_condition=[first, then])
+    answer_in_recover(monkeypatch, read_condition=[first, then])
     await work.run()
     assert work.acts == []
 
@@ -200,7 +221,7 @@ async def test_node_that_has_changed_during_a_wait_is_not_restarted(work, monkey
     ],
 )
 async def test_reset_needs_a_whole_silence_or_a_dead_console(work, monkeypatch, condition, life, quiet, waits, repairs):
-    answer(monkeypatch, recover, wait_until_up_or_dead=LivenessReading(life), is_confirmed_down=life is Liveness.DEAD)
+    answer_in_recover(monkeypatch, wait_until_up_or_dead=LivenessReading(life), is_confirmed_down=life is Liveness.DEAD)
     work.site.monitoring.seconds_without_sign_of_life = in_turn(quiet)
     await work.run(condition, WELL)
     assert ([step.id for step in work.record.steps].count("wait-silence"), work.repairs) == (waits, repairs)
@@ -208,7 +229,7 @@ async def test_reset_needs_a_whole_silence_or_a_dead_console(work, monkeypatch, 
 
 @pytest.mark.parametrize(("life", "after"), [(Liveness.ACCEPTS_LOGIN, "well"), (Liveness.DEAD, "well after: reboot")])
 async def test_result_names_a_reboot_only_if_there_was_one(work, monkeypatch, life, after):
-    answer(monkeypatch, recover, wait_until_up_or_dead=LivenessReading(life), read_condition=[SILENT, WELL])
+    answer_in_recover(monkeypatch, wait_until_up_or_dead=LivenessReading(life), read_condition=[SILENT, WELL])
     monkeypatch.setattr(work, "require_precondition", lambda *_, **__: contextlib.nullcontext())
     assert await work.run() is None
     assert work.record.after == after
@@ -225,7 +246,7 @@ async def test_failure_names_a_rollback_only_if_there_was_a_generation_for_it(wo
             raise NodeFailedError("generation-missing", "n1 has no generation before 1; it has 1")
         return None, None
 
-    monkeypatch.setattr(recover, "choose_target_once", choose)
+    replace_in_recover(monkeypatch, "choose_target_once", choose)
     error = await work.run(UNHEALTHY)
     assert "after a drain and a reboot" in error.message
     assert ("rollback" in error.message) == ("rollback" in work.repairs) == has_previous
@@ -240,44 +261,46 @@ async def test_failure_names_a_rollback_only_if_there_was_a_generation_for_it(wo
     ],
 )
 async def test_stop_at_the_passphrase_prompt_ends_the_recovery(work, monkeypatch, condition, error, id_, repairs):
-    answer(monkeypatch, recover, wait_for_boot=NodeFailedError(error, ""))
+    answer_in_recover(monkeypatch, wait_for_boot=NodeFailedError(error, ""))
     assert ((await work.run(condition, SILENT)).id, work.repairs) == (id_, repairs.split())
 
 
 async def test_node_that_a_person_switches_off_during_the_wait_stays_off(work, monkeypatch):
     work.recheck_plan.side_effect = lambda: setattr(work, "times_lent", 1)
-    answer(monkeypatch, recover, find_powered_off=("n1",))
+    answer_in_recover(monkeypatch, find_powered_off=("n1",))
     assert "powered off by another operation" in (await work.run(SILENT)).message
 
 
+def interrupt(work, repair, condition, *done):
+    """Let an earlier engine have chosen `repair` for a node in this `condition`, and have done these steps."""
+    chosen = repair_actions.prepare_repair(repair, condition, may_reboot=True)
+    work.save_step_value("diagnose", recover.Recovery(not condition.accepts_login, False, chosen=chosen))
+    work.earlier("diagnose", *done)
+
+
 @pytest.mark.parametrize(
-    ("done", "condition", "repairs", "former_boot"),
+    ("repair", "then", "done", "now", "repairs", "former_boot"),
     [
-        ("reboot see-reboot", UNHEALTHY, ["rollback"], None),
-        ("read-boot reboot", SILENT, [], "first"),
-        ("read-boot", SILENT, ["reset"], ""),
-        ("reboot", SILENT, [], ""),
-        ("reboot", WELL, [], ""),
-        ("read-boot reboot", IN_INSTALLER, [], "first"),
-        (last_good_generation.CHECK_NETBOOT_STEP, BROKEN_DEFAULT, ["last-good"], None),
+        (Repair.REBOOT, UNHEALTHY, "read-boot reboot see-reboot", UNHEALTHY, ["rollback"], "first"),
+        (Repair.REBOOT, UNHEALTHY, "read-boot reboot", SILENT, [], "first"),
+        (Repair.REBOOT, UNHEALTHY, "read-boot reboot", IN_INSTALLER, [], "first"),
+        (Repair.REBOOT, UNHEALTHY, "read-boot", WELL, [], None),
+        (Repair.REBOOT, SILENT, "reboot", SILENT, [], ""),
+        (Repair.REBOOT, SILENT, "reboot", WELL, [], ""),
+        (Repair.REBOOT, SILENT, "", SILENT, ["reset"], ""),
+        (Repair.REBOOT, SILENT, "", WELL, [], None),
+        (Repair.LAST_GOOD, STOPPED_BOOT, "check-netboot", BROKEN_DEFAULT, ["last-good"], None),
     ],
 )
-async def test_next_engine_finishes_a_repair_and_repeats_none(work, done, condition, repairs, former_boot):
-    work.earlier(*done.split())
-    await work.run(condition, WELL)
-    goal = recover.SystemSshGoal.call_args
+async def test_next_engine_finishes_a_repair_and_repeats_none(work, repair, then, done, now, repairs, former_boot):
+    interrupt(work, repair, then, *done.split())
+    await work.run(now, WELL)
+    goal = repair_actions.SystemSshGoal.call_args
     assert (work.repairs, goal and goal.kwargs["previous_boot_id"]) == (repairs, former_boot)
 
 
-async def test_repair_that_the_last_engine_has_skipped_does_not_count_as_tried(work):
-    work.earlier("see-power-on", result=StepResult.SKIPPED)
-    work.earlier("restart-units", "see-restart-units")
-    await work.run(WELL)
-    assert work.record.after == "well after: restart-units"
-
-
 async def test_interrupted_start_of_units_resets_nothing_once_all_run(work):
-    work.earlier("restart-units", result=None)
+    interrupt(work, Repair.RESTART, STOPPED_SERVICE)
     assert (await work.run(WELL), work.repairs) == (None, [])
 
 
@@ -290,7 +313,7 @@ async def test_interrupted_start_of_units_resets_nothing_once_all_run(work):
     ],
 )
 async def test_rollback_ends_the_recovery_only_if_it_is_refused_or_not_undone(work, monkeypatch, error, id_):
-    answer(monkeypatch, recover, change_system=error)
+    answer_in_recover(monkeypatch, change_system=error)
     assert (await work.run(UNHEALTHY)).id == id_
 
 
@@ -308,7 +331,7 @@ async def test_rollback_ends_the_recovery_only_if_it_is_refused_or_not_undone(wo
 )
 async def test_services_get_their_time_unless_the_same_units_stay_failed(work, monkeypatch, then, seconds):
     work.unplanned = ("see-reboot", "see-rollback")
-    answer(monkeypatch, recover, read_condition=[STOPPED_SERVICE, STOPPED_SERVICE, *then])
+    answer_in_recover(monkeypatch, read_condition=[*[STOPPED_SERVICE] * 3, *then])
     began = time.monotonic()
     await work.run()
     assert round(time.monotonic() - began) == seconds
@@ -323,7 +346,7 @@ async def test_slow_unit_leaves_no_other_unit_reset_and_not_started(work, monkey
             raise ProgramTimeoutError("n1", argv, timeout, "")
         return Completed(0)
 
-    answer(monkeypatch, recover, system_host=AsyncMock(run=systemctl))
+    answer_in_recover(monkeypatch, system_host=AsyncMock(run=systemctl))
     with pytest.raises(ProgramTimeoutError):
         await work.run(up("backup", "smartd", has_failed_unit=True))
     assert started >= {"backup", "smartd"}
@@ -331,7 +354,7 @@ async def test_slow_unit_leaves_no_other_unit_reset_and_not_started(work, monkey
 
 async def test_unit_that_was_started_during_a_wait_is_not_restarted(work, monkeypatch):
     both = up("backup", "iam", has_failed_service=True, has_failed_unit=True)
-    answer(monkeypatch, recover, read_condition=[both, FAILED_UNIT, WELL])
+    answer_in_recover(monkeypatch, read_condition=[both, FAILED_UNIT, FAILED_UNIT, WELL])
     await work.run()
     assert "systemctl restart backup: done" in work.lines
 
@@ -353,7 +376,7 @@ async def test_cancel_ends_the_wait_for_services(work):
     ],
 )
 async def test_drained_node_is_repaired_only_if_it_does_not_boot(work, monkeypatch, condition, is_skipped):
-    answer(monkeypatch, recover, was_drained_by_user=True)
+    answer_in_recover(monkeypatch, was_drained_by_user=True)
     assert ("on purpose" in (await work.plan(condition)).skipped) is is_skipped
     await work.run(WELL)
     assert "still drained" in work.record.message

@@ -98,19 +98,15 @@ async def test_operations_audit_and_boots_are_what_they_were(start: Start, relea
 
 
 async def test_the_unfinished_operation_is_held_with_all_that_was_done(start: Start, released: Path) -> None:
-    connection = sqlite3.connect(paths(released).journal)
-    with connection:  # long ago by any clock: an engine that comes at once would go on
-        connection.execute("UPDATE memory SET value = X'31' WHERE key = 'alive'")
-    connection.close()
     running = await engine(start, released)
     async with await running.client() as client:
         reply = await client.ask(wire.ListOperations(1, 6))
         assert isinstance(reply, wire.Operations)
         (record,) = reply.operations
-        assert (record.state, record.unknown, record.cli) == (OperationState.HELD, "", "plasmatui provision node05")
-        assert "no engine was running for" in record.held
+        assert (record.state, record.cli) == (OperationState.HELD, "plasmatui provision node05")
+        assert "ops cancel 6" in record.held
         results = {step.id: step.result for step in record.nodes[0].steps}
-        assert (results["disko"], results["install"], len(results)) == (StepResult.DONE, None, 16)
+        assert (results["disko"], results["install"], len(results)) == (StepResult.DONE, StepResult.UNCERTAIN, 16)
 
 
 async def test_recordings_are_what_they_were(start: Start, released: Path) -> None:

@@ -1,6 +1,7 @@
 """A change of system that an engine resumes after its health gate has ended."""
 
 import contextlib
+from unittest.mock import Mock
 
 import pytest
 
@@ -26,7 +27,7 @@ def work(monkeypatch):
     monkeypatch.setattr(change_system, "take_out_for_maintenance", lambda *_, **__: contextlib.nullcontext())
     work = StepWork()
     work.earlier("read-running", "pin-old", "arm", "test", "see-health", "check-reboot")
-    work.save_step_value("read-running", change_system.StartingState(OldSystem(5, "old", "old"), "new"))
+    work.save_step_value("read-running", change_system.StartingState(OldSystem(5, "old", "old"), "new", Mock()))
     return work
 
 

@@ -27,7 +27,12 @@ ON_OLD = SystemFacts(1.0, SystemKind.NIXOS, boot_id="first", running="old", boot
 ON_THEIRS = replace(ON_OLD, running="theirs", next="theirs")
 OLD = OldSystem(5, "old", "old")
 CHANGE = SystemChange(
-    ChangeMethod(RebootRule.AUTO, True, 300, 90), OLD, TargetSystem("new"), "new", HealthBaseline(), ()
+    ChangeMethod(RebootRule.AUTO, True, 300, 90),
+    OLD,
+    TargetSystem("new"),
+    "new",
+    HealthBaseline(),
+    SystemFacts(0.0, SystemKind.NIXOS),
 )
 SILENT = NodeFailedError("timeout", "no answer", ("its last line",))
 

@@ -241,11 +241,18 @@ async def test_a_moment_is_told_although_another_version_wrote_some_of_it(
 
 
 @pytest.mark.parametrize(
-    ("program", "format_", "step"), [("0.1.0", 0, "install"), ("0.3.0", 1, "install"), ("0.7.0", 2, "begin-build")]
+    ("program", "format_", "step", "is_held"),
+    [
+        ("0.1.0", 0, "install", True),
+        ("0.7.0", 2, "begin-build", True),
+        ("0.13.0", 5, "install", True),
+        ("0.14.0", 5, "install", False),
+    ],
 )
-def test_records_of_earlier_formats_can_be_continued(program, format_, step):
+def test_unfinished_operation_from_before_0_14_opens_and_is_held(program, format_, step, is_held):
     record = begun() | {"program": program, "format": format_}
     record["nodes"][0]["steps"][1]["id"] = step
     opened = read_record(1, 1.0, 0, msgspec.msgpack.encode(record))
-    assert (opened.unknown, opened.state) == ("", OperationState.RUNNING)
+    assert (opened.state is OperationState.HELD, "ops cancel 1" in opened.held) == (is_held, is_held)
+    assert read_record(1, 1.0, 1, msgspec.msgpack.encode(record | {"state": "done"})).unknown == ""
     assert [each.id for each in opened.nodes[0].steps] == ["disko", step]

@@ -26,7 +26,7 @@ from plasmatui.model.position import Rollback
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction, RebootRule
 from plasmatui.nix import trial_commands
 from plasmatui.nix.trial_commands import ARM_DELAY
-from plasmatui.operations.recover import recover
+from plasmatui.operations.recover import recovery_plan, repair_actions
 from plasmatui.operations.rollback import automatic_rollback
 from plasmatui.operations.update import trial_activation
 from plasmatui.sim.host.system import Generation, make_toplevel
@@ -301,8 +301,10 @@ def test_recover_names_a_failed_unit_outside_the_profile_and_disturbs_nothing(ra
 
 
 def test_recover_reboots_in_order_and_keeps_a_system_that_has_passed_its_gate(rack, operator, node, monkeypatch):
-    monkeypatch.setattr(recover, "SETTLE_SECONDS", 6)
-    monkeypatch.setattr(recover, "_CHANGE_METHOD", dataclasses.replace(recover._CHANGE_METHOD, settle_seconds=6))
+    method = dataclasses.replace(recovery_plan.CHANGE_METHOD, settle_seconds=6)
+    for module in (recovery_plan, repair_actions):
+        monkeypatch.setattr(module, "SETTLE_SECONDS", 6)
+        monkeypatch.setattr(module, "CHANGE_METHOD", method)
     assert update(rack, node).state is DONE
     system = system_of(rack, node)
     was, orders = system.current, counters(rack, node).orders

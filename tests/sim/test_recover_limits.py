@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from plasmatui.operations.recover import recover
+from plasmatui.operations.recover import recover, repair_actions
 from plasmatui.operations.recover.node_condition import read_condition
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
@@ -166,7 +166,8 @@ def test_next_engine_reboots_no_node_before_it_has_seen_the_result_of_the_last_r
         await asyncio.sleep(0 if found.accepts_login else 15)
         return found
 
-    monkeypatch.setattr(recover, "read_condition", read_as_slowly_as_a_real_network)
+    for module in (recover, repair_actions):
+        monkeypatch.setattr(module, "read_condition", read_as_slowly_as_a_real_network)
     with scene_of(WORKERS) as scene:
         workers, fewest = WORKERS.nodes[3:], []
         for node in workers:

@@ -20,7 +20,7 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction, RebootRule
-from plasmatui.operations.recover import recover
+from plasmatui.operations.recover import recover, recovery_plan, repair_actions
 from tests.sim.test_recover import do
 from tests.support.mistakes import carry_out, close_window, confirm, power_orders, switch_off
 from tests.support.operator import Operator, step_of, told
@@ -86,7 +86,8 @@ def test_power_order_acts_at_once_on_a_node_that_an_update_waits_for(rack, opera
 @pytest.mark.many
 @pytest.mark.parametrize("action", [PowerAction.RESET, PowerAction.OFF])
 def test_power_order_acts_at_once_while_recover_waits_out_a_silence(rack, operator, monkeypatch, action):
-    monkeypatch.setattr(recover, "MAX_SELF_TEST_SECONDS", 200.0)
+    for module in (recover, recovery_plan, repair_actions):
+        monkeypatch.setattr(module, "MAX_SELF_TEST_SECONDS", 200.0)
     rack.rack.fault(NODE, "slow-post=100000")
     do(rack, lambda: rack.rack.rack.machines[NODE].order(PowerAction.RESET))
     time.sleep(2)

@@ -41,6 +41,7 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.node import BmcState, ConsoleState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
 from plasmatui.model.power_report import PowerReport, RestorePolicy
+from plasmatui.model.starting import bases_of
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction
 from plasmatui.nix import evaluation, evaluation_queue, job, local_programs
 from plasmatui.operations.install import nix_calls, system_build, system_copy_progress
@@ -502,7 +503,8 @@ class Engines:
         """Start what a plan says; the operation's number."""
         engine, life = self._now
         nodes = tuple(node.node for node in plan.nodes)
-        return life.call(lambda: engine._runner.start(plan.order, nodes, "anna", plan.pace).number)
+        bases = bases_of(plan)
+        return life.call(lambda: engine._runner.start(plan.order, nodes, "anna", plan.pace, bases=bases).number)
 
     def record(self, number: int) -> OperationRecord:
         """The whole record, also where the engine keeps only its summary."""

@@ -79,7 +79,8 @@ class StepWork:
         self.site.monitoring.are_neighbours_unreachable_too = AsyncMock(return_value=False)
         self.show_progress, self.correct_last_step, self.facts = Mock(), Mock(), Mock()
         self.recheck_plan, self.wait_until_restart_allowed, self.require_promises = (AsyncMock() for _ in range(3))
-        self.require_guard_for_undo = AsyncMock()
+        self.require_guard_for_undo, self.machine = AsyncMock(), MagicMock()
+        self.machine.editing_entry = lambda *_: contextlib.nullcontext()
         self.log = self.lines.append
         self.one_at_a_time = OneAtATime()
         self.machine_faults, self.footprint = {}, Footprint()

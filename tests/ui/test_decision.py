@@ -35,7 +35,7 @@ from plasmatui.model.operation import (
     Summary,
     UpdateOrder,
 )
-from plasmatui.model.step import Effect, Step
+from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.model.system import Disk
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.report.glyphs import PLAIN_GLYPHS
@@ -172,7 +172,7 @@ def wipe(number: int) -> NodePlan:
     )
     notes = (f"disk sd{number} may change its name", *(["its RAID is degraded"] if number == 33 else []))
     disk = Disk(f"/dev/disk/by-id/nvme-{number}", "/dev/nvme0n1", "PM9A3", 960 * 10**9, f"DISK{number}", "ext4")
-    step = Step("disko", "Wipe the disks", "disko", 60, effect=Effect.DESTROYS)
+    step = Step("disko", "Wipe the disks", "disko", 60, effect=Effect.DESTROYS, needs=(), leaves=Fact.LASTING)
     return NodePlan(name, (step,), "", notes, (disk,), summary=summary, details=(f"VM vm-{number} stops",))
 
 
@@ -247,7 +247,20 @@ def test_each_plan_states_its_own_danger() -> None:
     def rows(order, *nodes: NodePlan) -> list[str]:
         return squeezed(plan_summary_lines(PLAIN_GLYPHS, Plan(order, nodes, Pace(), "", 3)))[1:]
 
-    unnamed = NodePlan("n1", (Step("run", "Let the installer wipe and install", "-", 60, effect=Effect.DESTROYS),))
+    unnamed = NodePlan(
+        "n1",
+        (
+            Step(
+                "run",
+                "Let the installer wipe and install",
+                "-",
+                60,
+                effect=Effect.DESTROYS,
+                needs=(),
+                leaves=Fact.LASTING,
+            ),
+        ),
+    )
     assert rows(InstallOrder(), unnamed) == ["Let the installer wipe and install. This destroys data."]
     assert rows(InstallOrder(), NodePlan("n1")) == [], "a retry that wipes nothing again"
     assert rows(DecommissionOrder(), NodePlan("n1")) == ["The disks keep their data."]

@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.model import boot, operation, position, system
+from plasmatui.model.binding import BoundEntry, Destination
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.disk_health import DiskHealth
 from plasmatui.model.event import EventLine
@@ -37,6 +38,8 @@ _PUBLIC_FIELDS: Final[Mapping[type, str]] = {
     position.NodePosition: "open_clusters stopped_services",
     StepRecord: "id text command message progress service",
     operation.Basis: "entry commands data bmc system use answers protocol running lock kept hazards",
+    BoundEntry: "marks profile disks macs provisioning_ip production_ip outside_address",
+    Destination: "address jump system",
     operation.Origin: "client login",
     operation.Tally: "nodes seconds",
     operation.UnknownOrder: "word",
@@ -60,6 +63,7 @@ variable or a file."""
 
 _WITHHELD_FIELDS: Final[Mapping[type, str]] = {
     operation.NodeRecord: "notes",  # a copy of `message`, which is sometimes withheld
+    BoundEntry: "power console",  # digests of commands, from which a short password could be guessed
     operation.RebootOrder: "run",
     StepRecord: "value",  # whatever a step has found on the node
 }

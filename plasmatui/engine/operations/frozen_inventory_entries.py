@@ -1,17 +1,28 @@
 """Keep the inventory entries of nodes unchanged while operations work on them.
 
 If an entry disappeared during an installation, the node would be left half installed. If its BMC changed, another
-machine would be switched. Changes in the file apply when the operation has ended.
+machine would be switched. Changes in the file apply when the operation has ended; only a new login
+applies at once. The next engine takes the entries from the operations' records.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from plasmatui.engine.state.store import Store
+from plasmatui.inventory.bound_entries import name_in_file, with_bound_entries, with_former_names
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.nodesets import fold
+from plasmatui.model.operation import OperationRecord
 from plasmatui.operations.runner.runner import OccupyingOperation
+
+
+def with_entries_of_unfinished(read: Inventory, unfinished: Iterable[OperationRecord]) -> Inventory:
+    """Return the inventory that a new engine uses: the one that it has `read`, as its operations have confirmed it."""
+    nodes = [node for record in unfinished if not record.unknown for node in record.nodes]
+    begun_last = sorted(nodes, key=lambda node: bool(node.steps))
+    bound = {node.node: node.entry for node in begun_last if node.entry is not None}
+    return with_bound_entries(with_former_names(read, bound), read, bound)
 
 
 class FrozenEntries:
@@ -40,20 +51,25 @@ class FrozenEntries:
         Args:
             changed: nodes that an operation has just changed itself.
         """
-        busy = {node: each for node, each in self._busy_nodes().items() if node in used.nodes and node not in changed}
-        # A node that has not started will not start once it is removed from the inventory.
-        gone = {
-            node: each.operation_number for node, each in busy.items() if node not in read.nodes and each.has_started
+        busy = {node: each for node, each in self._busy_nodes().items() if node in used.nodes}
+        differing = {node: name_in_file(node, used, read) for node in busy if read.entry(node) != used.entry(node)}
+        edited = {node for node, name in differing.items() if (name or node) in changed}
+        # A node that has not started will not start once its machine is removed from the inventory.
+        dropped = {
+            node for node, name in differing.items() if not (name or busy[node].has_started or node in read.nodes)
         }
-        other = {
-            node: each.operation_number
-            for node, each in busy.items()
-            if node in read.nodes and read.entry(node) != used.entry(node)
-        }
+        bound = {node: entry for node in differing.keys() - dropped if (entry := busy[node].entry) is not None}
+        kept = with_former_names(read, bound)
+        if frozen := differing.keys() - edited - dropped:
+            kept = kept.with_entries(used, frozen)
+        for source in (used, read):  # the file has the newest logins, but may lack a BMC
+            kept = with_bound_entries(kept, source, bound)
+        numbers = {node: each.operation_number for node, each in busy.items() if kept.entry(node) != read.entry(node)}
+        gone = {node: number for node, number in numbers.items() if node not in read.nodes and not differing[node]}
         self._set_notice("removed", gone, "not in the inventory any more")
-        self._set_notice("changed", other, "changed in the inventory")
-        self._frozen_nodes = frozenset(gone | other)
-        return read.with_entries(used, self._frozen_nodes) if self._frozen_nodes else read
+        self._set_notice("changed", {node: numbers[node] for node in numbers.keys() - gone}, "changed in the inventory")
+        self._frozen_nodes = frozenset(numbers)
+        return kept if numbers else read
 
     def _set_notice(self, key: str, nodes: Mapping[str, int], what: str) -> None:
         text = ""

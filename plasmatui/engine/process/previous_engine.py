@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +27,7 @@ from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.facts import BOOT_ID
 from plasmatui.model.node import ConsoleState
+from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import ConsoleStatus
 from plasmatui.operations.kind_registry import kind_of, order_of
 from plasmatui.operations.runner.interfaces import OperationRecorder
@@ -144,6 +145,7 @@ class PreviousEngine:
 
     async def resume_operations(
         self,
+        unfinished: Sequence[OperationRecord],
         runner: Runner,
         incompatible: IncompatibleOperations,
         recorder: OperationRecorder,
@@ -154,7 +156,6 @@ class PreviousEngine:
         Args:
             directories: directories with files named by operation number. Old ones are removed.
         """
-        unfinished = await self._journal.read_unfinished_operations()
         numbers = frozenset(record.number for record in unfinished)
         for directory in directories:
             await asyncio.to_thread(prune_by_count, directory, numbers)

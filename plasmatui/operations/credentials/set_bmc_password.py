@@ -98,7 +98,8 @@ def plan_steps(order: SetBmcPasswordOrder, node: str, site: SiteAccess) -> tuple
 
 def _password_file_edit(node: str, file: str, site: SiteAccess) -> InventoryEdit:
     def change(editor: Editor) -> None:
-        editor.set_bmc_setting(node, "password", {"file": portable(Path(file), site.inventory().path.parent)})
+        reference = {"file": portable(Path(file), site.inventory().path.parent)}
+        editor.set_bmc_setting(site.name_to_edit(node), "password", reference)
 
     return change
 

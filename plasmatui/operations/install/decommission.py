@@ -101,13 +101,13 @@ async def _with_leftovers_and_diff(plan: NodePlan, site: SiteAccess) -> NodePlan
         return plan
     chores = await asyncio.to_thread(manual_cleanup_tasks, site.inventory(), plan.node)
     plan = replace(plan, details=(*plan.details, *(f"To do by hand: {chore}" for chore in chores)))
-    return await with_inventory_diff(plan, _removal_edit(plan.node), site)
+    return await with_inventory_diff(plan, _removal_edit(plan.node, site), site)
 
 
-def _removal_edit(node: str) -> InventoryEdit:
+def _removal_edit(node: str, site: SiteAccess) -> InventoryEdit:
     def change(editor: Editor) -> None:
-        if node in editor.nodes:
-            editor.remove_node(node)
+        if (name := site.name_in_file(node)) in editor.nodes:
+            editor.remove_node(name)
 
     return change
 
@@ -194,7 +194,7 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     elif not work.history.was_done_earlier(FORGET_HOST_KEY_STEP.id):
         text = f"{node} was removed from the inventory before it was decommissioned"
         raise NodeFailedError("refused", text, remedy="Put its entry back, and run the command again.")
-    await run_inventory_edit(work, _removal_edit(node))
+    await run_inventory_edit(work, _removal_edit(node, site))
     seen = work.history.last_record("see-leftovers")
     account = erase_summary_of(work)
     chores = f"To do by hand: {seen.message}." if seen is not None and seen.message else ""

@@ -11,6 +11,7 @@ import msgspec
 
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.inventory.text.splice import EditError
+from plasmatui.model.binding import EntryPart
 from plasmatui.model.operation import NodePlan
 from plasmatui.model.step import Effect, Fact, Step
 from plasmatui.operations.runner.errors import NodeFailedError
@@ -52,20 +53,22 @@ def _diff(change: InventoryEdit, site: SiteAccess) -> str:
     return editor.edit().diff()
 
 
-async def run_inventory_edit(work: NodeWork, change: InventoryEdit) -> None:
+async def run_inventory_edit(work: NodeWork, change: InventoryEdit, *parts: EntryPart) -> None:
     """Run the step that applies `change` to the current inventory file.
 
-    Parts of the change that are already there are not written again.
+    Parts of the change that are already there are not written again. `parts` are those that it edits of
+    the entry to which the operation is bound.
 
     Raises:
         NodeFailedError: "inventory".
     """
-    await work.run_change_step(EDIT_INVENTORY_STEP, lambda: _apply_edit(work, change))
+    await work.run_change_step(EDIT_INVENTORY_STEP, lambda: _apply_edit(work, change, parts))
 
 
-async def _apply_edit(work: NodeWork, change: InventoryEdit) -> None:
+async def _apply_edit(work: NodeWork, change: InventoryEdit, parts: tuple[EntryPart, ...]) -> None:
     try:
-        diff = await work.site.edit_inventory(change)
+        async with work.machine.editing_entry(*parts):
+            diff = await work.site.edit_inventory(change)
     except EditError as error:
         raise NodeFailedError("inventory", f"{work.node}: {error}") from error
     for line in diff.splitlines() or ["the inventory is already up to date"]:

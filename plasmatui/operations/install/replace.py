@@ -15,6 +15,7 @@ import msgspec
 from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.text.edit import Editor
+from plasmatui.model.binding import EntryPart
 from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOrder
 from plasmatui.model.step import Fact, Step
 from plasmatui.operations.drain.still_out_of_service import why_system_is_up
@@ -123,7 +124,9 @@ async def _complete_plan(order: ReplaceOrder, plan: NodePlan, site: SiteAccess) 
         text = f"{node} is still an active member of {' and '.join(alive)}. You will be asked before it is wiped."
         plan = msgspec.structs.replace(plan, notes=(text, *plan.notes))
     plan = provision.with_note(plan, await join_note(node, site))
-    return await with_inventory_diff(plan, _address_edit(order, node), site) if _has_new_addresses(order) else plan
+    return (
+        await with_inventory_diff(plan, _address_edit(order, node, site), site) if _has_new_addresses(order) else plan
+    )
 
 
 @implements(
@@ -159,7 +162,7 @@ async def _replace(work: NodeWork, order: ReplaceOrder) -> None:
     await leave_groups(work)
     work.facts.forget(Fact.OFF)
     if _has_new_addresses(order):
-        await run_inventory_edit(work, _address_edit(order, work.node))
+        await _write_new_addresses(work, order)
     await work.run_check_step("see-bmc", lambda: _wait_for_bmc(work), why_undone=lambda: why_system_is_up(work))
     await provision.boot_and_install(work, ProvisionOrder(order.uefi), prepared)
     work.update_record(after="replaced: voter" if voting_groups_of(work.node, work.site) else "replaced")
@@ -169,12 +172,20 @@ def _has_new_addresses(order: ReplaceOrder) -> bool:
     return bool(order.mac or order.bmc)
 
 
-def _address_edit(order: ReplaceOrder, node: str) -> InventoryEdit:
+async def _write_new_addresses(work: NodeWork, order: ReplaceOrder) -> None:
+    parts = (EntryPart.NETWORK,) * bool(order.mac) + (EntryPart.BMC,) * bool(order.bmc)
+    if order.bmc and not work.history.started_at("see-bmc"):
+        work.machine.expect_new_hardware()
+    await run_inventory_edit(work, _address_edit(order, work.node, work.site), *parts)
+
+
+def _address_edit(order: ReplaceOrder, node: str, site: SiteAccess) -> InventoryEdit:
     def change(editor: Editor) -> None:
+        name = site.name_to_edit(node)
         if order.mac:
-            editor.set_field(node, "mac", order.mac)
+            editor.set_field(name, "mac", order.mac)
         if order.bmc:
-            editor.set_bmc_address(node, order.bmc)
+            editor.set_bmc_address(name, order.bmc)
 
     return change
 
@@ -190,7 +201,9 @@ async def _wait_for_bmc(work: NodeWork) -> None:
     while True:
         reply = await _why_bmc_unusable(work)
         if not reply:
+            await work.machine.bind_first_machine()
             return
+        work.machine.expect_new_hardware()
         answer = await work.ask_operator(
             f"{reply}. Connect the new machine to power and network, and give its BMC the address",
             {ANSWER_REPEAT: "ask the BMC again", ANSWER_STOP: f"leave {work.node} out of the cluster"},

@@ -18,6 +18,7 @@ from typing import Final
 from plasmatui.inventory.cards import cards_after_boot
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.splice import EditError
+from plasmatui.model.binding import EntryPart
 from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
 from plasmatui.operations.mac_learning_state import NetbootingNicsSnapshot, NicOwnerEvidence
@@ -252,12 +253,14 @@ class AddressLearner:
             return
         lines = [f"mac: [{', '.join(map(repr, macs))}]"] if macs != before.macs else []
         lines += [f"provisioning_ip: {address}"] if address else []
-        with work.defer_cancel():  # or the file would be written, and not read again
-            is_written = await work.site.booting_nics.write_to_inventory(
-                work.node, arrival.mac, address, work.site.inventory, work.site.edit_inventory
-            )
-        if not is_written:
-            await self._write_unbatched(arrival.mac, address, " and ".join(lines))
+        async with work.machine.editing_entry(EntryPart.NETWORK):
+            name = work.site.name_in_file(work.node)
+            with work.defer_cancel():  # or the file would be written, and not read again
+                is_written = name == work.node and await work.site.booting_nics.write_to_inventory(
+                    name, arrival.mac, address, work.site.inventory, work.site.edit_inventory
+                )
+            if not is_written:
+                await self._write_unbatched(arrival.mac, address, " and ".join(lines))
         was = ", ".join(filter(None, (*before.macs, before.provisioning_ip))) or "no MAC, no address"
         work.audit(f"learn MAC and address: {why}", before=was, after=", ".join(lines))
         work.log(f"written into the inventory, since {why}: {', '.join(lines)}")
@@ -267,7 +270,9 @@ class AddressLearner:
         while True:
             try:
                 with work.defer_cancel():
-                    await self._site.edit_inventory(lambda editor: editor.boots_with(work.node, mac, address))
+                    await self._site.edit_inventory(
+                        lambda editor: editor.boots_with(work.site.name_to_edit(work.node), mac, address)
+                    )
                 return
             except EditError as error:
                 question = (

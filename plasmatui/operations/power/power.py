@@ -233,8 +233,9 @@ async def _wait_for_power_state(work: NodeWork, wanted: Power, timeout: float, *
         if not brief:
             break
         try:
-            if await asyncio.wait_for(work.controller().power(), FAST_POLL_SECONDS) is wanted:
-                return True
+            async with asyncio.timeout(FAST_POLL_SECONDS):
+                if await work.controller().power() is wanted:
+                    return True
         except (BmcError, TimeoutError):
             break  # some BMCs do not answer while the power changes; the wait below tolerates that
     return await work.site.bmcs.wait_for_power(work.node, wanted, max(0.0, begin + timeout - time.monotonic()))

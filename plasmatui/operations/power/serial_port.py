@@ -18,7 +18,9 @@ async def learn_serial_port(work: NodeWork) -> None:
     port = str(SerialPort(min(shown)))
     try:
         with work.defer_cancel():  # or the file would be written, and not read again
-            await work.site.edit_inventory(lambda editor: editor.set_field(work.node, "serial_port", port))
+            async with work.machine.editing_entry():
+                name = work.site.name_to_edit(work.node)
+                await work.site.edit_inventory(lambda editor: editor.set_field(name, "serial_port", port))
     except EditError as error:
         text = f"Give {work.node} the line `serial_port: {port}` by hand, or its console will show nothing."
         work.log(f"{text} The inventory cannot be changed: {error}")

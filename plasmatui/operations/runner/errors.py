@@ -125,5 +125,12 @@ def explain_hanging_step(message: str, output: bytes | str) -> tuple[str, tuple[
     return (message, (), "") if found is None else (f"{message}. {found.message}", found.evidence, found.remedy)
 
 
+class OtherMachineError(Exception):
+    """The node's entry or addresses lead to another machine than the confirmed one, so its part ends at once.
+
+    This is no `NodeFailedError`, because no rollback and no clean-up may touch that machine either.
+    """
+
+
 class NodeCancelledError(Exception):
     """The operation was cancelled on this node. The message says what had been done by then."""

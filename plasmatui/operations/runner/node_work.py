@@ -43,12 +43,14 @@ from plasmatui.operations.runner.errors import (
     NodeCancelledError,
     NodeFailedError,
     NotNeededError,
+    OtherMachineError,
     error_from_command,
     error_from_problem,
     explain_hanging_step,
 )
 from plasmatui.operations.runner.footprint import footprint_of
 from plasmatui.operations.runner.hazard_check import HazardCheck
+from plasmatui.operations.runner.machine_binding import MachineBinding
 from plasmatui.operations.runner.machine_fault_detection import find_machine_fault
 from plasmatui.operations.runner.pauses import Pauses
 from plasmatui.operations.runner.plan_recheck import PlanRecheck
@@ -140,7 +142,7 @@ class NodeWork:
         previous_boot: number of the boot that this run's last power command or reboot ended; 0: none; None: unknown.
         has_begun_wipe: this run has begun a step that destroys data.
         times_lent: how often the node was lent to another operation.
-        facts: what its steps have left.
+        facts: what its steps have left. machine: keeps it on the machine that was confirmed.
     """
 
     def __init__(
@@ -163,8 +165,9 @@ class NodeWork:
         self.times_lent = 0
         self.pauses = Pauses(site.suspended_seconds)
         self.facts = StepFacts(self, is_repair=context.is_repair)
+        self.machine = MachineBinding(self, context)
         self._precondition: Precondition | None = None
-        self._lends_and_lock_at_last_check: object = None  # the circumstances of the last comparison with the plan
+        self._circumstances_at_last_check: object = None  # of the last comparison with the plan
         self._message_before_waiting: str | None = None
         self._progress_sent_at = 0.0
         self._progress_text = self._quorum_risk = self._ssh_wait_reason = ""
@@ -387,7 +390,8 @@ class NodeWork:
         """
         repeated: set[str] = set()
         while True:
-            checked = self._lend_count_and_lock()
+            await self._wait_for_confirmed_machine()
+            checked = self._circumstances()
             switches = step in self._switch_steps and not self._has_begun(self._switch_steps)
             await self.check_records_writable()
             self.refuse_if_own_host(step.id)
@@ -395,21 +399,25 @@ class NodeWork:
                 with self._cancellable():
                     await self._plan_recheck.check_bmc_identity()
             await self._check_hazards(step)
-            pauses = self.pauses.count
             if step.needs:
-                await self._wait_while_held_or_lent()
                 with self._cancellable():
                     await self.facts.require_needs(step, repeated, restores=restores)
-                if pauses != self.pauses.count:
+                if checked != self._circumstances():
                     continue
             if step.disruptive:
                 await self._require_guard_permission(step, restores=restores)
-            elif step.destroys or switches or (self._is_untouched and checked != self._lends_and_lock_at_last_check):
+            elif step.destroys or switches or (self._is_untouched and checked != self._circumstances_at_last_check):
                 await self.recheck_plan()
             await self._wait_while_held_or_lent()
-            has_paused = checked != self._lend_count_and_lock() or pauses != self.pauses.count
-            if not has_paused and not await self._recheck_precondition(step):
+            if checked == self._circumstances() and not await self._recheck_precondition(step):
                 return
+
+    async def _wait_for_confirmed_machine(self) -> None:
+        """Wait while the operation is held. After any pause, make sure that a disrupted node is the same machine."""
+        await self._wait_while_held_or_lent()
+        if not self._is_untouched:
+            with self._cancellable():
+                await self.machine.require_same_machine()
 
     async def require_promises(self) -> None:
         """Read what the operation has promised. The runner does this by itself before it reports "done".
@@ -468,6 +476,9 @@ class NodeWork:
         try:
             yield
             effective = True
+        except OtherMachineError:
+            effective = False
+            raise
         except NodeFailedError as error:
             if self.record.steps[-1].result is StepResult.FAILED:  # a command that fails may have begun a reboot
                 effective = error.id not in ("rejected", "unsupported", "identity-mismatch")
@@ -601,11 +612,12 @@ class NodeWork:
         return await self.run_read_step(id_, read_and_save)
 
     def save_step_value(self, id_: str, value: object, *, message: str = "") -> None:
-        """Save `value` in this run's last record of the step `id_`, for `saved_step_value` to read.
+        """Save `value` in the last record of the step `id_`, for `saved_step_value` to read.
 
         `message` becomes the step's message for users.
         """
         assert self._steps[id_].leaves is not None, f"the step {id_} must declare whether its value outlives a pause"
+        self._carry_over_earlier_steps((id_,))
         steps = list(self.record.steps)
         index = max(index for index, step in enumerate(steps) if step.id == id_)
         encoded = msgspec.json.encode(value).decode()
@@ -648,10 +660,12 @@ class NodeWork:
 
         Raises `BmcError` without a BMC.
         """
-        return cast(
-            Controller,
-            IdentityCheckingBmc(self.site.bmcs.controller(self.node, self.user), self._plan_recheck.check_bmc_identity),
-        )
+
+        async def check_identity() -> None:
+            await self._plan_recheck.check_bmc_identity()
+            self.machine.require_same_bmc()
+
+        return cast(Controller, IdentityCheckingBmc(self.site.bmcs.controller(self.node, self.user), check_identity))
 
     async def require_guard_for_undo(self, service: str) -> None:
         """Call this within an undo step, directly before it stops or restarts the running `service`.
@@ -698,6 +712,12 @@ class NodeWork:
                 remedy=error.remedy,
                 machine_fault=self.machine_faults.get(error.id, ""),
             )
+        except OtherMachineError as error:
+            self._end_as_failed(
+                error="identity-mismatch",
+                message=f"{error}. Nothing more was done to either machine",
+                remedy="Correct the inventory, and check in which state the confirmed machine was left.",
+            )
         except NodeCancelledError as error:
             self.update_record(state=OperationState.CANCELLED, error="cancelled", message=str(error))
         except asyncio.CancelledError:
@@ -739,12 +759,11 @@ class NodeWork:
 
     async def _wait_and_recheck_plan(self) -> None:
         """Wait while the operation is held. Then compare the node with the plan, unless it is disrupted already."""
-        await self._wait_while_held_or_lent()
-        self._lends_and_lock_at_last_check = self._lend_count_and_lock()
+        await self._wait_for_confirmed_machine()
+        self._circumstances_at_last_check = self._circumstances()
         if self._is_untouched:
-            await self._plan_recheck.check_before_disruption(
-                self._remaining_plan_basis(), lambda now: self.update_record(basis=now)
-            )
+            await self._plan_recheck.check_before_disruption(self._remaining_plan_basis(), self.machine.accept_plan)
+            self.machine.note_same_machine()
 
     async def _ask_about_difference(self, question: str, answers: Mapping[str, str]) -> str:
         answer = await self.ask_operator(question, answers, undisturbed=True)
@@ -752,12 +771,12 @@ class NodeWork:
             await self._wait_while_held_or_lent()
         return answer
 
-    def _lend_count_and_lock(self) -> object:
-        """Return how often the node was lent, and its user lock.
+    def _circumstances(self) -> object:
+        """Return the number of pauses and loans, and the node's user lock.
 
         If this value changes during the checks before a step, they must be repeated.
         """
-        return self.times_lent, self.site.state(self.node).lock
+        return self.pauses.count, self.times_lent, self.site.state(self.node).lock
 
     def _remaining_plan_basis(self) -> Basis:
         """Return the plan's assumptions about the node (its `Basis`) that must still hold.
@@ -788,7 +807,7 @@ class NodeWork:
             raise NodeCancelledError(self._cancel_message()) from None
 
     async def _begin_step(self, step: Step, begin: float = 0.0, *, value: str = "") -> StepRecord:
-        await self._wait_while_held_or_lent()
+        await self._wait_for_confirmed_machine()
         usual = self.site.recorder.typical_duration(self._context.command_name, step.id)
         started = record_of(step, begin or time.time(), usual and max(usual, step.waits))
         started = msgspec.structs.replace(started, value=value)
@@ -823,6 +842,9 @@ class NodeWork:
             raise self._record_failure(
                 started, failure.id, failure.message, changes_node, failure.evidence, failure.remedy
             ) from None
+        except OtherMachineError as error:
+            self._record_failure(started, "identity-mismatch", str(error), changes_node)
+            raise
         except _CancelledBeforeStartError:
             self._end_step(started, StepResult.FAILED, f"not started: {self._cancel_reason}")  # a retry must run it
             raise NodeCancelledError(self._cancel_message()) from None

@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
+from plasmatui.inventory.bound_entries import bound_entry_of
 from plasmatui.model.event import OperationTouched
 from plasmatui.model.evidence import unless_future
 from plasmatui.model.operation import (
@@ -32,7 +33,7 @@ from plasmatui.operations.kind import FinalState
 from plasmatui.operations.kind_registry import command_name_of, kind_of, order_of
 from plasmatui.operations.runner import bmc_canary
 from plasmatui.operations.runner.context import OperationContext
-from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError, OtherMachineError
 from plasmatui.operations.runner.flake_locking import site_for_order
 from plasmatui.operations.runner.inserted_iso import clear_override_command, eject_leftover_iso, has_inserted_iso
 from plasmatui.operations.runner.node_claims import Claim, NodeAccess, PauseReason, has_touched_node, last_boot_ended_at
@@ -106,7 +107,8 @@ class OperationRun:
         waves = self._plan_waves(())
         self._turns = WaveScheduler(waves, self._regroup_waves if self._kind.uses_canary else None)
         failed = (node.node for node in record.nodes if node.state is OperationState.FAILED and node.disturbed)
-        self._one_at_a_time = OneAtATime(next(failed, ""))
+        holders = (node.node for node in record.nodes if node.holds_turn)
+        self._one_at_a_time = OneAtATime(next(failed, ""), next(holders, ""))
         untried = {node.node for node in record.nodes if node.state.ended and not node.disturbed}
         turn = {node: number for number, wave in enumerate(waves, 1) for node in wave if node not in untried}
         self._node_records = [
@@ -508,6 +510,8 @@ class OperationRun:
         self._start_limiter.note_started(node.node)
         self._lent_nodes.discard(node.node)
         served = times_entered_service(node.node, self._site.memory)
+        if node.entry is None and node.node in self._site.inventory().nodes:
+            node = msgspec.structs.replace(node, entry=bound_entry_of(node.node, self._site.inventory()))
         work = self._create_node_work(msgspec.structs.replace(node, planned=len(steps), served=served), steps)
         self._work_by_node[node.node] = work
         task = asyncio.create_task(self._run_node(work), name=f"operation {self.header.number}: {node.node}")
@@ -612,6 +616,8 @@ class OperationRun:
         """
         try:
             await self._kind.run_node(work, self._order)
+        except OtherMachineError:
+            raise
         except Exception:
             await self._eject_iso(work)
             raise
@@ -685,7 +691,8 @@ class OperationRun:
             node = _with_appended_problem(node, f"its boot override may still be set. To clear it, run `{command}`")
         node = msgspec.structs.replace(node, basis=None, behind=0, phases=ended(node.phases))
         node = msgspec.structs.replace(node, question="", answers=(), meanings=(), destroying=())
-        node = msgspec.structs.replace(node, notes="", is_being_cancelled=False)
+        node = msgspec.structs.replace(node, notes="", is_being_cancelled=False, entry=None, holds_turn=False)
+        self._one_at_a_time.release(node.node)
         self._save_record(node)
         self._audit_end(node)
         self._turns.mark_ended(node)
@@ -721,7 +728,7 @@ class OperationRun:
         self._audit(node.node, f"{node.state}{': ' if node.message else ''}{node.message}", before, after)
 
     def _update_node_state(self, node: NodeRecord) -> None:
-        number, row = self.header.number, msgspec.structs.replace(node, steps=(), phases=(), basis=None)
+        number, row = self.header.number, msgspec.structs.replace(node, steps=(), phases=(), basis=None, entry=None)
         self._site.recorder.record_event(node.node, f"operation {number}", OperationTouched(number, row))
 
     def _finish(self) -> None:

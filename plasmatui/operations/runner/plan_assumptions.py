@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
-import hashlib
 import time
 from collections.abc import Collection
 from typing import Final, cast
 
 import msgspec
 
+from plasmatui.base.digests import digest_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.hazards import hazards_of
 from plasmatui.model.identity import FINDING, NEW_HARDWARE
@@ -24,8 +24,10 @@ from plasmatui.model.retries import kept_steps
 from plasmatui.model.starting import TO_BMCS
 from plasmatui.model.step import Effect, Step, StepRecord
 from plasmatui.model.wire import Problem
+from plasmatui.model.words import BmcStatus
 from plasmatui.operations.kind import FinalState
 from plasmatui.operations.kind_registry import kind_of
+from plasmatui.operations.runner.entry_digest import entry_digest
 from plasmatui.operations.runner.flake_locking import site_for_order
 from plasmatui.operations.runner.interfaces import BmcAccess, IdentityCheckDepth
 from plasmatui.operations.runner.node_in_use import (
@@ -56,8 +58,6 @@ _DIFFERENCE_TEXT_BY_FIELD: Final = {
     "commands": "the commands of its steps have changed",
     "answers": "its installer or an answer file has changed",
     "data": "another operation has wiped or restored it",
-    "bmc": "its BMC reports a different machine",
-    "system": "a different machine answers at its address",
     "running": "its system has been changed",
 }
 """The message for a change in each field of a `Basis`."""
@@ -233,22 +233,15 @@ class PlanAssumptions:
         """Return the node's current `Basis`: digests of the facts that a plan for it depends on. Contacts nothing."""
         site = self._site
         if node not in site.inventory().nodes:
-            return Basis(entry=_digest(None))
-        same = self._needs_identity_check(node) and not self._kind.allows_new_hardware
-        bmc, system = (mark and _digest(mark) for mark in (site.identities.uuids(node) if same else ("", "")))
+            return Basis(entry=digest_of(None))
+        file, name = (site.latest_inventory or site.inventory)(), site.name_in_file(node)
+        bmc, system = self.machine_digests(node)
+        commands = ((step.id, step.command) for step in self.steps_of(node) if step.effect is not Effect.QUEUES)
         return Basis(
-            entry=_digest(_relevant_entry_parts((site.latest_inventory or site.inventory)(), node)),
-            commands=_digest(
-                [
-                    (step.id, _command_as_in_0_10(step.command))
-                    for step in self.steps_of(node)
-                    if step.effect is not Effect.QUEUES
-                ]
-            ),
-            answers=_installer_digest((site.latest_inventory or site.inventory)(), node)
-            if self._destroys_data(node)
-            else "",
-            data=_digest(site.memory.get(WIPED_KEY_PREFIX + node)) if self._destroys_data(node) else "",
+            entry=entry_digest(file, name),
+            commands=digest_of(tuple(commands)),
+            answers=_installer_digest(file, name) if self._destroys_data(node) else "",
+            data=digest_of(site.memory.get(WIPED_KEY_PREFIX + node)) if self._destroys_data(node) else "",
             bmc=bmc,
             system=system,
             use=self._idle_or_busy(node),
@@ -256,9 +249,29 @@ class PlanAssumptions:
             running=running_system_digest(site.state(node)) if self._kind.depends_on_running_system else "",
             lock=NO_LOCK_DIGEST
             if (lock := _active_lock_of(site.state(node))) is None
-            else _digest((lock.uid, lock.since)),
+            else digest_of((lock.uid, lock.since)),
             hazards=self._current_hazard_kinds(node) if self._kind.chooses_own_steps or self._kind.is_rollout else None,
         )
+
+    def machine_digests(self, node: str) -> tuple[str, str]:
+        """Return `Basis.bmc` and `Basis.system` as they were last read.
+
+        An operation that allows new hardware knows a machine only by a BMC that answers. All else is the old one's.
+        """
+        bmc, system = self._site.identities.uuids(node) if self._needs_identity_check(node) else ("", "")
+        if self._kind.allows_new_hardware:
+            bmc, system = bmc if self._site.state(node).bmc.status is BmcStatus.UP else "", ""
+        return bmc and digest_of(bmc), system and digest_of(system)
+
+    def describe_other_machine(self, node: str, confirmed: Basis) -> tuple[str, ...]:
+        """Describe how the last readings show another machine than the `confirmed` one. Contacts nothing."""
+        bmc, system = self.machine_digests(node)
+        is_comparable = self._site.identities.bmc_protocol(node) == confirmed.protocol
+        parts = (
+            (confirmed.bmc, bmc if is_comparable else "", "its BMC reports a different machine"),
+            (confirmed.system, system, "a different machine answers at its address"),
+        )
+        return tuple(text for before, after, text in parts if before and after and before != after)
 
     def _current_hazard_kinds(self, node: str) -> tuple[str, ...]:
         hazards = hazards_of(
@@ -276,14 +289,13 @@ class PlanAssumptions:
         or a switch to the target `system`.
         """
         now, state = self.current_plan_basis(node), self._site.state(node)
-        if now.protocol != confirmed.protocol:
-            now = msgspec.structs.replace(now, bmc="")
         if (facts := state.facts.system) is not None and system and facts.base == facts.next == system:
             now = msgspec.structs.replace(now, running="")
         parts = (
             (getattr(confirmed, name), getattr(now, name), text) for name, text in _DIFFERENCE_TEXT_BY_FIELD.items()
         )
         found = [text for before, after, text in parts if before and after and before != after]
+        found += self.describe_other_machine(node, confirmed)
         if (confirmed.use, now.use) == (IDLE, BUSY):
             found.append(f"it was idle, and is now running {', '.join(self._last_known_usage(node).descriptions)}")
         if confirmed.lock not in ("", now.lock) and (lock := _active_lock_of(state)) is not None:
@@ -358,7 +370,7 @@ def _prefix_with_node(node: str, problem: Problem | None) -> Problem | None:
 def running_system_digest(state: NodeState) -> str:
     """Return `Basis.running` for a node as it was last read."""
     facts = state.facts.system
-    return _digest((facts.running, facts.next)) if facts is not None and facts.running else ""
+    return digest_of((facts.running, facts.next)) if facts is not None and facts.running else ""
 
 
 def _active_lock_of(state: NodeState) -> NodeLock | None:
@@ -367,13 +379,10 @@ def _active_lock_of(state: NodeState) -> NodeLock | None:
 
 
 def entry_is_outdated(node: str, site: SiteAccess) -> bool:
-    """Whether the engine still keeps an old entry of the node for a running operation.
-
-    The entry is old if it has changed in the inventory file.
-    """
+    """Whether the engine still keeps an old entry of the node for a running operation."""
     used = site.inventory()
     latest = site.latest_inventory() if site.latest_inventory is not None else used
-    return latest is not used and _relevant_entry_parts(latest, node) != _relevant_entry_parts(used, node)
+    return latest is not used and entry_digest(latest, node) != entry_digest(used, node)
 
 
 class _DriverIndependentBmcs:
@@ -390,23 +399,6 @@ class _DriverIndependentBmcs:
         return repr(action)
 
 
-def _relevant_entry_parts(inventory: Inventory, name: str) -> object:
-    """Return the parts of a node's inventory entry that decide which machine is reached and what is done to it.
-
-    Its tags, its location and its BMC driver are left out. Its services and its installer have their own digests.
-    """
-    if (entry := inventory.entry(name)) is None:
-        return None
-    node = msgspec.structs.replace(inventory.nodes[name], tags=(), rack="", unit=None, bmc_driver="")
-    bmc = inventory.bmcs.get(name)
-    reached = bmc and (bmc.address, bmc.port, bmc.system, bmc.jump, bmc.firmware)
-    profile = entry.profile and dataclasses.replace(entry.profile, install=None)
-    settings = entry.settings | {"nodes": node, "bmcs": reached}
-    if settings["interfaces"] is None:  # stored operations of 0.8.0 have a digest without that key
-        del settings["interfaces"]
-    return settings, profile, inventory.installer_of(name) is None
-
-
 def _installer_digest(inventory: Inventory, node: str) -> str:
     """Return a digest of the installer that a node's profile names, with its templates; "" for NixOS."""
     installer = inventory.installer_of(node) if node in inventory.nodes else None
@@ -415,18 +407,3 @@ def _installer_digest(inventory: Inventory, node: str) -> str:
     from plasmatui.pxe.installers.answer_files import installer_digest
 
     return installer_digest(installer)
-
-
-def _digest(value: object) -> str:
-    text = repr(value).replace(", outside_address=''", "")  # stored operations of 0.8.0 have a digest without it
-    return hashlib.blake2s(text.encode(), digest_size=6).hexdigest()
-
-
-def _command_as_in_0_10(command: str) -> str:
-    """Return a step's command as version 0.10.0 worded it.
-
-    A confirmed plan stores a digest of its commands, so new wording would make the waiting nodes of an older operation
-    count as changed.
-    """
-    command = command.replace("systemctl show --property=ActiveState ", "systemctl is-active ")
-    return command.replace("cat /run/plasmatui-run-MARK/output.*", "journalctl --identifier=plasmatui-run-MARK")

@@ -48,13 +48,27 @@ def group_into_waves(
 
 @dataclass
 class OneAtATime:
-    """A lock with which the nodes of an operation run a step one after the other.
+    """The turn with which the nodes of an operation run some steps one after the other.
 
-    `stopped_by` is the node on which that step did not help, or "". Later nodes then do not try it.
+    Attributes:
+        stopped_by: the node on which those steps did not help, or "". Later nodes then do not try them.
+        holder: the node that has the turn, also from an earlier engine, or "".
     """
 
     stopped_by: str = ""
-    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+    holder: str = ""
+    _released: asyncio.Event = field(default_factory=asyncio.Event)
+
+    async def acquire(self, node: str) -> None:
+        while self.holder not in ("", node):
+            self._released.clear()
+            await self._released.wait()
+        self.holder = node
+
+    def release(self, node: str) -> None:
+        if self.holder == node:
+            self.holder = ""
+            self._released.set()
 
 
 class WaveScheduler:

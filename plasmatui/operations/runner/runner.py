@@ -13,7 +13,9 @@ from dataclasses import dataclass
 import msgspec
 
 from plasmatui import __version__
+from plasmatui.inventory.bound_entries import bound_entry_of
 from plasmatui.inventory.nodesets import fold
+from plasmatui.model.binding import BoundEntry
 from plasmatui.model.busy import Blocker
 from plasmatui.model.consequences import GuardRefusal
 from plasmatui.model.operation import (
@@ -84,6 +86,7 @@ class OccupyingOperation:
 
     operation_number: int
     has_started: bool
+    entry: BoundEntry | None = None
 
 
 class Runner:
@@ -123,7 +126,7 @@ class Runner:
             for node in run.unfinished_nodes():
                 begun = run.has_begun(node)
                 if begun or node not in found:
-                    found[node] = OccupyingOperation(number, begun)
+                    found[node] = OccupyingOperation(number, begun, run.node_record(node).entry)
         return found
 
     def guarded_workloads(self) -> tuple[str, ...]:
@@ -326,8 +329,8 @@ class Runner:
             downtime: seconds since that engine last wrote. After a long time a person must release the operation.
         """
         nodes = tuple(_reset_to_waiting(node) for node in record.nodes)
-        if record.program != __version__:  # each version writes commands and digests in its own way
-            nodes = tuple(map(_without_plan_digests, nodes))
+        if record.program != __version__:  # each version words its commands in its own way
+            nodes = tuple(map(_without_digest_of_commands, nodes))
         held = record.held
         if not held and any(node.is_being_cancelled and not node.state.ended for node in record.nodes):
             held = (
@@ -568,9 +571,10 @@ class Runner:
         usual = functools.partial(self._site.recorder.typical_duration, command_name_of(order))
         phases = Phases(assumptions.steps_of(node), usual, self._site.inventory().policy.phase_times)
         state = OperationState.WAITING
-        return NodeRecord(
-            node, state, basis=assumptions.complete_plan_basis(node, confirmed), phases=phases.of((), state)
-        )
+        basis = assumptions.complete_plan_basis(node, confirmed)
+        # The operation before it may edit the entry.
+        entry = None if claim.access is NodeAccess.WAITS else bound_entry_of(node, self._site.inventory())
+        return NodeRecord(node, state, basis=basis, phases=phases.of((), state), entry=entry)
 
     def _admit_for_retry(
         self,
@@ -622,9 +626,8 @@ def _reset_to_waiting(node: NodeRecord) -> NodeRecord:
     return msgspec.structs.replace(node, state=OperationState.WAITING, steps=steps, message=node.notes)
 
 
-def _without_plan_digests(node: NodeRecord) -> NodeRecord:
-    """Keep only the parts of the node's basis without which locks and new hazards would not stop it."""
-    basis = node.basis and Basis(lock=node.basis.lock, hazards=node.basis.hazards)
+def _without_digest_of_commands(node: NodeRecord) -> NodeRecord:
+    basis = node.basis and msgspec.structs.replace(node.basis, commands="")
     return msgspec.structs.replace(node, basis=basis)
 
 

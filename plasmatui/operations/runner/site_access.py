@@ -10,7 +10,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from plasmatui.coordination.coordinator import Coordinator, SingleEngineCoordinator
+from plasmatui.inventory.bound_entries import name_in_file
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.text.splice import EditError
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, NodeServices
 from plasmatui.model.node import NodeState
@@ -137,3 +139,16 @@ class SiteAccess:
     flake_write_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     booting_nics: SharedMacLearningState = field(default_factory=SharedMacLearningState, kw_only=True)
     monitoring: Monitoring = field(default_factory=NoMonitoring, kw_only=True)
+
+    def name_in_file(self, node: str) -> str:
+        """Return what the inventory file calls the node's machine, which may have been renamed during an operation.
+
+        Return "" if the file no longer has it.
+        """
+        return name_in_file(node, self.inventory(), (self.latest_inventory or self.inventory)())
+
+    def name_to_edit(self, node: str) -> str:
+        """Return `name_in_file`, and raise `EditError` if there is none."""
+        if not (name := self.name_in_file(node)):
+            raise EditError(f"the inventory no longer has the machine that was {node}")
+        return name

@@ -93,8 +93,8 @@ class StartingState(msgspec.Struct, frozen=True):
 
     old: OldSystem
     runs: str
+    found: SystemFacts
     boot_changes: tuple[consequences.Change, ...] = ()
-    found: SystemFacts | None = None
     boots_on_trial: bool = False
 
     def __str__(self) -> str:
@@ -273,7 +273,7 @@ async def change_system(
 async def _switch_system(work: NodeWork, method: ChangeMethod, target: TargetSystem, start: StartingState) -> None:
     await send_initrd_key(work)
     if method.is_for_next_boot:
-        change = SystemChange(method, start.old, target, start.runs, HealthBaseline(), facts_at_start=start.found)
+        change = SystemChange(method, start.old, target, start.runs, HealthBaseline(), start.found)
         try:
             await _make_permanent(work, change, live=False)
         except NodeFailedError as error:
@@ -285,7 +285,7 @@ async def _switch_system(work: NodeWork, method: ChangeMethod, target: TargetSys
         return
     before = await record_baseline_health(work, method.ignore_units)
     change = SystemChange(
-        method, start.old, target, start.runs, before, start.boot_changes, start.found, start.boots_on_trial
+        method, start.old, target, start.runs, before, start.found, start.boot_changes, start.boots_on_trial
     )
     insist, asks = method.purpose is ChangePurpose.ROUTINE, method.purpose is ChangePurpose.RECOVERY_ATTEMPT
     async with take_out_for_maintenance(
@@ -337,7 +337,7 @@ async def _read_starting_state(
         if why and not method.allows_no_rollback:
             raise no_rollback_error(work.site.state(work.node), why)
         return StartingState(
-            old, state.system_to_run, state.boot_changes, state.facts, boots_on_trial=reboots and not why
+            old, state.system_to_run, state.facts, state.boot_changes, boots_on_trial=reboots and not why
         )
 
     return await work.run_cached_read_step("read-running", read, StartingState)
@@ -431,7 +431,7 @@ async def _undo_preparations(work: NodeWork, change: SystemChange, error: NodeFa
     No other activation is tried, because the same lock, check or lack of space would refuse it.
     """
     profile, found = TargetSystem(change.old.default, change.old.number), change.facts_at_start
-    if found is not None and found.generation and not work.history.started_at("reboot"):
+    if found.generation and not work.history.started_at("reboot"):
         profile = TargetSystem(found.profile, found.generation)  # a staged system is still the boot loader's default
     with _tolerating_failed_cleanup(work):
         if work.history.started_at("arm"):

@@ -147,7 +147,7 @@ class SystemChange:
         system_to_run: what is activated: the target's system, or its specialisation of the name that ran before.
         health_before: the node's health before the change.
         boot_changes: what a boot of `system_to_run` would have changed when the change began.
-        facts_at_start: the node when the change began; None if a version up to 0.6.0 began it.
+        facts_at_start: the node when the change began.
         has_trial_boot: a reboot follows that can be rolled back.
     """
 
@@ -156,8 +156,8 @@ class SystemChange:
     new: TargetSystem
     system_to_run: str
     health_before: HealthBaseline
+    facts_at_start: SystemFacts
     boot_changes: tuple[consequences.Change, ...] = ()
-    facts_at_start: SystemFacts | None = None
     has_trial_boot: bool = False
 
     @property
@@ -174,6 +174,6 @@ class SystemChange:
     def was_changed_by_others(self, facts: SystemFacts) -> bool:
         """Whether somebody else has activated a third system, or has put one into the profile."""
         own = (self.old.running, self.old.default, self.new.system, self.system_to_run)
-        found = self.facts_at_start or facts
+        found = self.facts_at_start
         chosen_by_loader = facts.running == facts.booted and facts.boot_id != found.boot_id
         return facts.profile not in (*own, found.profile) or not (facts.running in own or chosen_by_loader)

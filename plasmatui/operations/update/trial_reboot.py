@@ -264,8 +264,9 @@ async def _repeat_reboot_if_lost(work: NodeWork, boot: str) -> None:
         async with asyncio.timeout(2 * QUICK_COMMAND_TIMEOUT):
             while True:
                 try:
-                    if await asyncio.wait_for(system_host(work).read_boot_id(), INHIBIT_DELAY) != boot:
-                        return
+                    async with asyncio.timeout(INHIBIT_DELAY):
+                        if await system_host(work).read_boot_id() != boot:
+                            return
                     if time.monotonic() >= due:
                         due = time.monotonic() + INHIBIT_DELAY
                         await run_batch(system_host(work), again, timeout=QUERY_TIMEOUT)

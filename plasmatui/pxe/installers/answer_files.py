@@ -16,6 +16,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from plasmatui.base.digests import digest_of
 from plasmatui.base.secret_masking import mask_secrets
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import Installer, SshEntry
@@ -104,7 +105,9 @@ def render_answers(
 
 def installer_digest(installer: Installer) -> str:
     """Return a hash that changes with the installer's settings and templates."""
-    found = hashlib.blake2s(repr(installer).encode(), digest_size=6)
+    values = tuple((name, value.origin if isinstance(value, Secret) else value) for name, value in installer.values)
+    settings = (installer.kernel, installer.initrds, installer.args, installer.answers, values, installer.timeout)
+    found = hashlib.blake2s(digest_of(settings).encode(), digest_size=6)
     for path in installer.answers:
         try:
             found.update(_read_template(path).encode() + b"\0")

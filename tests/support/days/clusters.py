@@ -1,10 +1,12 @@
-"""Stand-ins for kubectl and ceph that answer from the simulated machines. `tests/lab` has the real servers."""
+"""Stand-ins for kubectl, Slurm and ceph that answer from the simulated machines. `tests/lab` has the real servers."""
 
 from __future__ import annotations
 
 import asyncio
 import json
+import math
 import re
+import time
 
 from plasmatui.model.command import Completed
 from plasmatui.workloads.programs import ClusterToolRunner
@@ -37,6 +39,13 @@ class Kubernetes(_Cluster):
     def __init__(self, site, patch):
         super().__init__(site, patch)
         self._cordoned, self._evicted = set(), set()
+
+    def give_work(self, node):
+        self._cordoned.discard(node)
+        self._evicted.discard(node)
+
+    def has_work(self, node):
+        return node not in self._evicted
 
     async def _run(self, argv):
         await asyncio.sleep(0.05)
@@ -80,6 +89,42 @@ class Kubernetes(_Cluster):
         return {"metadata": {"name": "apps", "namespace": "apps"}, "spec": {"selector": {}}, "status": status}
 
 
+class Slurm(_Cluster):
+    """Each node runs one job. It ends ten seconds after a drain has begun, and a resumed node gets the next."""
+
+    def __init__(self, site, patch):
+        super().__init__(site, patch)
+        self._drained_at = {}
+
+    def give_work(self, node):
+        self._drained_at.pop(node, None)
+
+    def has_work(self, node):
+        return time.monotonic() < self._drained_at.get(node, math.inf) + 10
+
+    async def _run(self, argv):
+        await asyncio.sleep(0.05)
+        nodes, line = self._site.shape.nodes, " ".join(argv)
+        if updated := re.search(r"NodeName=(\w+) State=(\w+)", line):
+            self.give_work(updated[1])
+            if updated[2] == "DRAIN":
+                self._drained_at[updated[1]] = time.monotonic()
+            return Completed(0)
+        jobs = (f"{n}|anna|RUNNING|NONE|{node}\n" for n, node in enumerate(nodes, 1) if self._runs_job(node))
+        return Completed(0, "".join(jobs if "squeue" in line else map(self._node, nodes)).encode())
+
+    def _runs_job(self, node):
+        return self._is_ready(node) and self.has_work(node)
+
+    def _node(self, node):
+        state = "ALLOCATED" if self._runs_job(node) else "IDLE"
+        state += "+DRAIN" * (node in self._drained_at) + "+NOT_RESPONDING" * (not self._is_ready(node))
+        reason = "   Reason=plasmatui [root@2027-01-05T10:00:00]\n" * (node in self._drained_at)
+        return (
+            f"NodeName={node}\n   State={state}\n   SlurmdStartTime=2027-01-05T09:{self._boots(node):02}:00\n{reason}\n"
+        )
+
+
 class Ceph(_Cluster):
     """Each node has one OSD, and the first three have a monitor. Without their quorum, ceph times out."""
 
@@ -87,6 +132,13 @@ class Ceph(_Cluster):
         super().__init__(site, patch)
         self._noout, self._keys = set(), {}
         self._maps = []
+
+    def give_work(self, node):
+        self._noout.discard(node)
+
+    def has_work(self, node):
+        """Whether Ceph would move the node's data if it went down."""
+        return node not in self._noout
 
     async def _run(self, argv):
         await asyncio.sleep(0.3)
@@ -133,4 +185,4 @@ class Ceph(_Cluster):
         }.get(question, {})
 
 
-CLUSTERS = {"kubernetes": Kubernetes, "ceph": Ceph}
+CLUSTERS = {"kubernetes": Kubernetes, "slurm": Slurm, "ceph": Ceph}

@@ -116,7 +116,7 @@ def open_site(shape, seed):
             "voters": 3 if shape.has_voters else 1,
         }
         with quick_site(**rack, seed=seed, speed=1.0, protocols=True) as quick:
-            quick.inventory.write_text(_inventory(quick.inventory.read_text(), shape))
+            quick.inventory.write_text(inventory_for(quick.inventory.read_text(), shape))
             if shape.is_rented:
                 rent(quick, *shape.without_bmc)
             site = Site(quick, shape, patch)
@@ -128,7 +128,7 @@ def open_site(shape, seed):
                 quick.stop_engine(signal.SIGKILL)
 
 
-def _inventory(text, shape):
+def inventory_for(text, shape):
     if shape.has_voters:
         text = re.sub(r"(voter: true, services: ).*\]", rf"\1[{', '.join(SERVICES)}]", text)
         text = re.sub(r"(worker: \{services: ).*\]", rf"\1[{', '.join(shape.services_of('worker'))}]", text)

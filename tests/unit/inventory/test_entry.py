@@ -7,7 +7,7 @@ import pytest
 
 from plasmatui.inventory.inventory import NODE_TABLES, Inventory
 from plasmatui.inventory.sections.nodes import NODE_KEYS
-from plasmatui.operations.runner.plan_assumptions import _relevant_entry_parts
+from plasmatui.operations.runner.entry_digest import entry_digest
 from tests.support.entries import CHANGES, HARMLESS, HEAD, OWN, own_with, write_inventory
 
 KEYS = [key for key in NODE_KEYS if key != "ignore_sensors"]  # no order reads it
@@ -24,7 +24,7 @@ def test_a_changed_key_is_noticed_and_can_be_put_back(written, key):
     before, after = written(own), written(own | {key: CHANGES[key]})
     assert before.entry("n1") != after.entry("n1")
     assert before.entry("other") == after.entry("other")
-    assert (_relevant_entry_parts(before, "n1") == _relevant_entry_parts(after, "n1")) == (key in HARMLESS), (
+    assert (entry_digest(before, "n1") == entry_digest(after, "n1")) == (key in HARMLESS), (
         "whether a confirmed plan still holds"
     )
     for new, old in ((after, before), (before, after)):
@@ -37,9 +37,9 @@ def test_the_profile_and_its_services_belong_to_the_entry(written):
         after = written(OWN, head)
         assert after.entry("n1") != before.entry("n1")
         assert after.with_entries(before, ["n1"]).entry("n1") == before.entry("n1")
-    assert _relevant_entry_parts(
-        written(OWN, HEAD.replace("[iam]", "[iam], disk_layout: luks")), "n1"
-    ) != _relevant_entry_parts(before, "n1")
+    assert entry_digest(written(OWN, HEAD.replace("[iam]", "[iam], disk_layout: luks")), "n1") != entry_digest(
+        before, "n1"
+    )
 
 
 def test_every_field_of_the_inventory_that_has_a_node_name_as_a_key_is_part_of_the_entry(written):

@@ -10,7 +10,7 @@ from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.sections.interfaces import as_value
 from plasmatui.inventory.text.splice import flow
-from plasmatui.operations.runner.plan_assumptions import _digest, _relevant_entry_parts
+from plasmatui.operations.format5_operations import entry_digest_of_0_14
 
 A, B, C = (f"52:54:00:00:00:0{number}" for number in (1, 2, 3))
 HEAD = """version: 1
@@ -134,4 +134,4 @@ def test_nodes_of_a_range_cannot_share_an_address(inventory_of):
 
 
 def test_node_without_interfaces_has_the_digest_that_stored_operations_have(inventory_of):
-    assert _digest(_relevant_entry_parts(inventory_of(f"mac: '{A}'"), "n1")) == "6bb6cbe70865"
+    assert entry_digest_of_0_14(inventory_of(f"mac: '{A}'"), "n1") == "6bb6cbe70865"

@@ -10,7 +10,6 @@ from plasmatui.operations.backup import node_data
 from plasmatui.operations.credentials import certificate_state
 from plasmatui.operations.drain import drain
 from plasmatui.operations.health_gate.verdict import HealthSample, why_not_working
-from plasmatui.operations.runner.plan_assumptions import _command_as_in_0_10
 from plasmatui.remote import units
 from plasmatui.remote.units import Unit, UnitsSnapshot
 from plasmatui.workloads import plasmavmc
@@ -51,10 +50,3 @@ async def test_operations_agree_on_a_unit(monkeypatch, unit, meaning):
     assert bool(await certificate_state.read_running_services("n1", site, ("app",))) is (meaning != "stopped")
     problems = why_not_working(HealthSample("n1", {"app": "app.service"}, {}, (), snapshot))
     assert bool(problems) is (unit is not None and meaning != "up")
-
-
-def test_drain_that_an_earlier_version_has_planned_is_still_the_same_plan(monkeypatch):
-    monkeypatch.setattr("plasmatui.cluster.service_order.stop_steps", lambda *_: (APP,))
-    monkeypatch.setattr(drain, "drain_steps", lambda *_: ())
-    (step,) = drain.plan_steps(drain.DrainOrder(), "n1", MagicMock())
-    assert _command_as_in_0_10(step.command) == "ssh n1 systemctl is-active app.service"

@@ -344,3 +344,41 @@ async def test_a_node_that_is_off_counts_as_out_before_its_cluster_knows(answers
         "no node could run pods"
         in (await guard.admit_disruption("n1", NOBODY, WorkloadImpact.DRAINED, skip_all_checks=False)).text
     )
+
+
+@pytest.mark.parametrize(
+    ("is_cordoned", "spec", "owner", "is_drained"),
+    [
+        (True, None, "", True),
+        (False, None, "", False),
+        (True, {}, "Job", False),
+        (True, {}, "DaemonSet", True),
+        (True, {"tolerations": [{"operator": "Exists"}]}, "Job", True),
+        (True, {"tolerations": [{"key": "gpu", "operator": "Exists"}]}, "Job", False),
+    ],
+)
+async def test_only_pods_that_a_drain_leaves_keep_a_node_drained(
+    answers, cluster_of, is_cordoned, spec, owner, is_drained
+):
+    found = pod("n1")
+    found["spec"] |= spec or {}
+    found["metadata"]["ownerReferences"][0]["kind"] = owner
+    kubernetes(answers, [node("n1", unschedulable=is_cordoned), "n2"], pods=[] if spec is None else [found])
+    assert (await cluster_of("kubernetes").why_not_drained("n1") == "") is is_drained
+
+
+@pytest.mark.parametrize(
+    ("state", "jobs", "is_drained"),
+    [("IDLE+DRAIN", "", True), ("IDLE", "", False), ("MIXED+DRAIN", "7|anna|RUNNING|NONE|n1\n", False)],
+)
+async def test_a_resumed_slurm_node_is_not_drained(answers, cluster_of, state, jobs, is_drained):
+    slurm(answers, state, jobs)
+    assert (await cluster_of("slurm").why_not_drained("n1") == "") is is_drained
+
+
+async def test_a_ceph_host_is_drained_while_it_has_noout(answers, cluster_of):
+    ceph(answers)
+    answers["config-key dump"] = {}
+    assert "noout" in await cluster_of("ceph").why_not_drained("n1")
+    noout(answers, ours=False)
+    assert await cluster_of("ceph").why_not_drained("n1") == ""

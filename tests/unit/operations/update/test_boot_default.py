@@ -52,7 +52,12 @@ async def test_rollback_restores_a_specialisation_only_if_it_was_the_default(mon
     facts = SystemFacts(1.0, SystemKind.NIXOS, generation=5, specialisation="gpu", **systems)
     old = BootState(facts, (), menu(default), (), "new").running_system
     change = SystemChange(
-        ChangeMethod(RebootRule.AUTO, True, 300, 90), old, TargetSystem("new"), "new", HealthBaseline()
+        ChangeMethod(RebootRule.AUTO, True, 300, 90),
+        old,
+        TargetSystem("new"),
+        "new",
+        HealthBaseline(),
+        SystemFacts(0.0, SystemKind.NIXOS),
     )
     answer(monkeypatch, automatic_rollback, read_nixos_facts=facts, make_boot_default=None, activate=None)
     work = StepWork()

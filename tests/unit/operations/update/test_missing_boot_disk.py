@@ -84,7 +84,9 @@ async def roll_back(monkeypatch, menus, *, is_disk_gone=True, writes=NO_DISK, **
     facts = SystemFacts(1.0, SystemKind.NIXOS, generation=5, running="/old", next="/old", profile="/old")
     old = replace(BootState(facts, (), loader_of(menus[FIRST]), (), "/new").running_system, **of_old_system)
     method = ChangeMethod(RebootRule.AUTO, True, 300, 90)
-    change = SystemChange(method, old, TargetSystem("/new"), "/new", HealthBaseline())
+    change = SystemChange(
+        method, old, TargetSystem("/new"), "/new", HealthBaseline(), SystemFacts(0.0, SystemKind.NIXOS)
+    )
     answer(
         monkeypatch,
         automatic_rollback,

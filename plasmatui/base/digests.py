@@ -1,0 +1,13 @@
+"""Short digests that are stored, to notice later that something has changed."""
+
+from __future__ import annotations
+
+import hashlib
+from typing import TypeAlias
+
+PlainData: TypeAlias = "str | bytes | int | float | tuple[PlainData, ...] | None"
+"""Values whose text no version of ours changes. An object's does, with each new or renamed field."""
+
+
+def digest_of(data: PlainData) -> str:
+    return hashlib.blake2s(repr(data).encode(), digest_size=6).hexdigest()

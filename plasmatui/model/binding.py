@@ -1,0 +1,49 @@
+"""The parts of an inventory entry that decide which machine an operation reaches. They contain no secrets."""
+
+from enum import StrEnum
+
+import msgspec
+
+
+class EntryPart(StrEnum):
+    """A part of an entry that leads to a machine. The value names it for users."""
+
+    NETWORK = "MAC or IP addresses"
+    SYSTEM = "profile or disks"
+    BMC = "BMC"
+    POWER = "power commands"
+    CONSOLE = "console"
+
+
+class Destination(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Where a BMC or an SSH server is reached. `system` is one of several behind a Redfish address."""
+
+    address: str = ""
+    port: int | None = None
+    jump: str = ""
+    system: str = ""
+
+
+class BoundEntry(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A node's entry as it was confirmed. An operation keeps to it, whatever the file says later.
+
+    Attributes:
+        marks: by which a renamed machine is found again; see `inventory.renames.Machine`.
+        provisioning_ip: as written in the file. An address that the machine was seen to get still applies.
+        power, console: digests of its own commands, which may contain a password; "" for none.
+        open_parts: those that the operation is editing itself, and that are therefore taken from the file.
+    """
+
+    marks: tuple[str, ...] = ()
+    profile: str = ""
+    voter: bool = False
+    disks: tuple[str, ...] = ()
+    macs: tuple[str, ...] = ()
+    provisioning_ip: str = ""
+    production_ip: str = ""
+    outside_address: str = ""
+    ssh: Destination = Destination()
+    bmc: Destination | None = None
+    power: str = ""
+    console: str = ""
+    open_parts: tuple[EntryPart, ...] = ()

@@ -1,0 +1,64 @@
+"""The digest of a node's inventory entry, by which a plan notices that it was edited."""
+
+from __future__ import annotations
+
+from plasmatui.base.digests import PlainData, digest_of
+from plasmatui.inventory.bound_entries import bound_entry_of
+from plasmatui.inventory.interfaces import Interface
+from plasmatui.inventory.inventory import Inventory, Profile
+from plasmatui.inventory.machines import ConfigurationEntry, Links, SshEntry
+from plasmatui.model.binding import Destination
+
+
+def entry_digest(inventory: Inventory, name: str) -> str:
+    """Return a digest of the parts of an entry that decide which machine is reached, and what is done to it.
+
+    Its name, tags, location, BMC driver, keys and passwords are left out. Its services and its installer have their own
+    digests.
+    """
+    if name not in inventory.nodes:
+        return digest_of(None)
+    return digest_of((_how_it_is_reached(inventory, name), _how_it_is_installed(inventory, name)))
+
+
+def _how_it_is_reached(inventory: Inventory, name: str) -> PlainData:
+    entry, ssh = bound_entry_of(name, inventory), inventory.ssh_entries.get(name, SshEntry())
+    return (
+        (entry.macs, entry.provisioning_ip, entry.production_ip, entry.outside_address),
+        (_destination_data(entry.ssh), ssh.user, ssh.sudo),
+        (_destination_data(entry.bmc) if entry.bmc else None, entry.power, entry.console),
+    )
+
+
+def _how_it_is_installed(inventory: Inventory, name: str) -> PlainData:
+    node, links = inventory.nodes[name], inventory.links.get(name, Links())
+    configuration = inventory.configurations.get(name, ConfigurationEntry())
+    return (
+        (node.voter, node.disks, tuple(inventory.data_disks.get(name, {}).items())),
+        (inventory.bmcs[name].firmware if name in inventory.bmcs else "", inventory.firmware.get(name)),
+        (str(inventory.serial_port(name)), inventory.boot_way(name).value),
+        (configuration.attribute, configuration.file),
+        ((links.bond.mode, links.bond.cards) if links.bond else None, tuple(links.vlans.items())),
+        tuple(map(_interface_data, inventory.interfaces.get(name, ()))),
+        _profile_data(inventory.profile_of(name)),
+    )
+
+
+def _destination_data(to: Destination) -> PlainData:
+    return to.address, to.port, to.jump, to.system
+
+
+def _profile_data(profile: Profile) -> PlainData:
+    return (
+        (profile.name, profile.services, profile.install is None),
+        (profile.disk_layout, profile.disk_unlock, profile.firmware, profile.arch, profile.build, profile.bios),
+    )
+
+
+def _interface_data(interface: Interface) -> PlainData:
+    return (
+        (interface.macs, interface.network, interface.bond, interface.vlan, interface.mtu),
+        (interface.dhcp, interface.accept_ra, str(interface.dhcp_client_id)),
+        tuple(tuple(map(str, each)) for each in (interface.addresses, interface.gateways, interface.dns)),
+        tuple((str(route.to), str(route.via), route.metric) for route in interface.routes),
+    )

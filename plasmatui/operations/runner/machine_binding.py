@@ -1,0 +1,158 @@
+"""Keeps one node's work on the machine that was confirmed, also after it has begun to disrupt that machine.
+
+The engine keeps the entry (`inventory/bound_entries.py`). What it cannot keep, and a machine that was swapped behind an
+unchanged entry, is found here. Before the first disruption, `PlanRecheck` compares all of the plan instead.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import AsyncIterator, Mapping
+from typing import Protocol
+
+from msgspec.structs import replace
+
+from plasmatui.inventory.bound_entries import bound_entry_of, changed_parts, with_edited_parts
+from plasmatui.model.binding import BoundEntry, EntryPart
+from plasmatui.model.operation import Basis, NodeRecord
+from plasmatui.operations.runner.context import OperationContext
+from plasmatui.operations.runner.errors import (
+    ANSWER_CONTINUE,
+    ANSWER_REPEAT,
+    ANSWER_STOP,
+    STOP_CHOICE,
+    OtherMachineError,
+)
+from plasmatui.operations.runner.interfaces import IdentityCheckDepth
+from plasmatui.operations.runner.pauses import Pauses
+from plasmatui.operations.runner.site_access import SiteAccess
+
+
+class BoundNodeWork(Protocol):
+    """The part of `NodeWork`'s interface that `MachineBinding` needs."""
+
+    node: str
+    site: SiteAccess
+    record: NodeRecord
+    pauses: Pauses
+
+    def update_record(self, **fields: object) -> None: ...
+
+    async def ask_operator(self, question: str, answers: Mapping[str, str], *, undisturbed: bool) -> str: ...
+
+
+class MachineBinding:
+    """Compares a node with the entry and the identity in its record."""
+
+    def __init__(self, work: BoundNodeWork, context: OperationContext) -> None:
+        self._work = work
+        self._assumptions = context.assumptions
+        self._flush_journal = context.flush_journal
+        self._seen_at_pause: int | None = None
+        self._expects_new_hardware = False
+
+    def note_same_machine(self) -> None:
+        """Note that the node has just been found to be the confirmed machine, and store what was unknown about it."""
+        self._seen_at_pause = self._work.pauses.count
+        if not self._expects_new_hardware:
+            self._store_unknown_identity()
+
+    def _store_unknown_identity(self) -> None:
+        work, basis = self._work, self._basis
+        bmc, system = self._assumptions.machine_digests(work.node)
+        known = replace(basis, system=basis.system or system)
+        if bmc and not basis.bmc:
+            known = replace(known, bmc=bmc, protocol=work.site.identities.bmc_protocol(work.node))
+        if known != basis:
+            work.update_record(basis=known)
+
+    async def require_same_machine(self) -> None:
+        """After a pause, read which machine the node is, and hold it for as long as that is another one.
+
+        A source that does not answer contradicts nothing.
+
+        Raises:
+            OtherMachineError: the answer was stop. NodeCancelledError: the operation was cancelled.
+        """
+        work = self._work
+        while self._seen_at_pause != work.pauses.count:
+            if not (differences := await self._read_differences()):
+                self.note_same_machine()
+                return
+            text = f"{work.node} may not be the machine that was confirmed: {'; '.join(differences)}"
+            answers = {ANSWER_REPEAT: "check again", ANSWER_CONTINUE: "continue on this machine", **STOP_CHOICE}
+            answer = await work.ask_operator(text, answers, undisturbed=True)
+            if answer == ANSWER_STOP:
+                raise OtherMachineError(text)
+            if answer == ANSWER_CONTINUE:
+                self._accept_difference()
+
+    def require_same_bmc(self) -> None:
+        """Raise `OtherMachineError` if the BMC, which was just read, has reported another machine."""
+        work = self._work
+        if differences := self._assumptions.describe_other_machine(work.node, replace(self._basis, system="")):
+            raise OtherMachineError(f"{work.node} is not the machine that was confirmed: {differences[0]}")
+
+    def accept_plan(self, basis: Basis) -> None:
+        """Continue with the node as it is now, because a person has said so."""
+        self._work.update_record(basis=basis, entry=self._present_entry())
+
+    def expect_new_hardware(self) -> None:
+        """Forget which machine the node is, until `bind_first_machine`."""
+        self._expects_new_hardware = True
+        self._work.update_record(basis=replace(self._basis, bmc="", system="", protocol=""))
+
+    async def bind_first_machine(self) -> None:
+        """Bind the node to the machine that its BMC reports now, unless it is bound to one."""
+        self._expects_new_hardware = False
+        if not self._basis.bmc:
+            await self._read_identity()
+            self._store_unknown_identity()
+
+    @contextlib.asynccontextmanager
+    async def editing_entry(self, *parts: EntryPart) -> AsyncIterator[None]:
+        """Let the enclosed edit of the inventory change these `parts` of the node's entry."""
+        work = self._work
+        await work.site.refresh_inventory()
+        if work.record.entry is not None:
+            work.update_record(entry=replace(work.record.entry, open_parts=parts))
+            await self._flush_journal()  # the next engine must not take the edit for a stranger's
+        yield
+        now = self._assumptions.current_plan_basis(work.node)
+        work.update_record(basis=replace(self._basis, entry=now.entry, commands=now.commands))
+        if work.record.entry is not None and (entry := self._present_entry()) is not None:
+            work.update_record(entry=with_edited_parts(work.record.entry, entry))
+
+    @property
+    def _basis(self) -> Basis:
+        return self._work.record.basis or Basis()
+
+    def _present_entry(self) -> BoundEntry | None:
+        node, inventory = self._work.node, self._work.site.inventory()
+        return bound_entry_of(node, inventory) if node in inventory.nodes else None
+
+    def _changed_parts(self) -> tuple[EntryPart, ...]:
+        bound, now = self._work.record.entry, self._present_entry()
+        return changed_parts(bound, now) if bound is not None and now is not None else ()
+
+    async def _read_differences(self) -> tuple[str, ...]:
+        await self._work.site.refresh_inventory()
+        if parts := self._changed_parts():
+            return (f"the inventory no longer has the {' and '.join(parts)} that it had",)
+        if self._basis.bmc or self._basis.system:
+            await self._read_identity()
+        return self._assumptions.describe_other_machine(self._work.node, self._basis)
+
+    async def _read_identity(self) -> None:
+        node, identities, began = self._work.node, self._work.site.identities, time.monotonic()
+        await identities.read_identities((node,), IdentityCheckDepth.SSH, 1)
+        if self._assumptions.uses_bmc:
+            await identities.reread_bmc(node, began)
+
+    def _accept_difference(self) -> None:
+        if self._changed_parts():  # the machine behind the new entry is still compared
+            self._work.update_record(entry=self._present_entry())
+        else:
+            self._work.update_record(basis=replace(self._basis, bmc="", system=""))
+            self._store_unknown_identity()
