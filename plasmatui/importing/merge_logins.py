@@ -98,4 +98,6 @@ def report_login_omissions(machines: Sequence[ListedMachine], notes: ImportNotes
             affected[omission].append(machine)
     for omission, group in affected.items():
         names = fold(machine.name for machine in group)
-        notes.add_question(group[0].place, f"{names}: not imported: {omission}. See: plasmatui help import ssh-logins")
+        notes.add_question(
+            group[0].place, f"{names}: not imported: {omission}. See: plasmatui help start/import ssh-logins"
+        )

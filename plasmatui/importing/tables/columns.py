@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
-from functools import cached_property
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from plasmatui.importing import values
@@ -14,6 +12,7 @@ from plasmatui.importing.machine import ImportNotes
 from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.tables.layout import UUID_RE, TableBlock
 from plasmatui.importing.tables.ssh_columns import SSH_ROLES, is_full_name_column, plain_login_columns, ssh_role_of
+from plasmatui.importing.tables.table_column import TableColumn
 from plasmatui.importing.tables.text_tables import SheetRow
 from plasmatui.importing.title_words import bmc_words_in, concepts_in, is_reference_title, is_title, normalise_text
 
@@ -36,45 +35,6 @@ _EXPECTATION_BY_CONCEPTS: Final = {
     frozenset({"unit"}): ("unit", "rack units"),
 }
 """The role and the content of a column, by the meaning of a title that leaves no doubt."""
-
-
-class TableColumn:
-    """A column: its number from 0, its title, and its cells."""
-
-    def __init__(self, index: int, title: str, cells: Sequence[str]) -> None:
-        self.index = index
-        self.title = title
-        self.cells = [cell for cell in map(values.without_placeholder, cells) if cell]
-        self.title_concepts = concepts_in(title)
-
-    @property
-    def label(self) -> str:
-        return f'"{self.title}"' if self.title else f"column {self.index + 1}"
-
-    def fraction_matching(self, test: Callable[[str], object]) -> float:
-        """Return the share of non-empty cells that pass a test."""
-        sample = self.cells[:500]
-        return sum(bool(test(cell)) for cell in sample) / len(sample) if sample else 0.0
-
-    @property
-    def has_distinct_cells(self) -> bool:
-        """Whether nearly all cells are different."""
-        return bool(self.cells) and len({cell.lower() for cell in self.cells}) * 10 >= len(self.cells) * 9
-
-    @cached_property
-    def has_rack_and_unit(self) -> bool:
-        """Whether the cells contain rack and unit, such as `4/12` below `Rack/U`."""
-        joined = {"rack", "unit"} <= self.title_concepts and re.search("[/,&+]", self.title) is not None
-        return (
-            joined
-            and self.fraction_matching(lambda cell: values.parse_rack_and_unit(cell, ends_with_unit=True)[1]) >= 0.5
-        )
-
-    @property
-    def has_numbered_cells(self) -> bool:
-        """Whether most cells differ from others only in their numbers, like `web01` and `web02`."""
-        heads = Counter(re.sub("[0-9]+", "0", cell.lower()) for cell in self.cells)
-        return sum(count for count in heads.values() if count > 1) * 2 > len(self.cells)
 
 
 ColumnsByRole = dict[str, list[TableColumn]]

@@ -15,9 +15,10 @@ from plasmatui.importing.merge_entries import machine_name_of_bmc
 from plasmatui.importing.ranges import expand_addresses, expand_if_range, expand_machine_range
 from plasmatui.importing.tables.bmc_logins import USER_AND_PASSWORD_RE, split_login, why_password_is_doubtful
 from plasmatui.importing.tables.cell_text import SPREADSHEET_DATE_RE, number_as_text
-from plasmatui.importing.tables.columns import ColumnsByRole, TableColumn, assign_column_roles, describe_column_roles
+from plasmatui.importing.tables.columns import ColumnsByRole, assign_column_roles, describe_column_roles
 from plasmatui.importing.tables.layout import TableBlock, find_table_blocks, rack_of_heading_row
 from plasmatui.importing.tables.ssh_columns import SSH_ROLES, parse_login_cells
+from plasmatui.importing.tables.table_column import TableColumn
 from plasmatui.importing.tables.text_tables import Sheet, SheetRow
 from plasmatui.importing.title_words import (
     NON_MACHINE_KIND_RE,

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from plasmatui.importing import values
 from plasmatui.importing.machine import ListedSsh
 from plasmatui.importing.ssh_logins import combine_logins, parse_destination, parse_login
 from plasmatui.importing.tables.cell_text import number_as_text
-
-if TYPE_CHECKING:
-    from plasmatui.importing.tables.columns import TableColumn
+from plasmatui.importing.tables.table_column import TableColumn
 
 _KEY_FILE_RE: Final = re.compile(r"(?:~|\.\.?|\$HOME)?/\S*(?<!\.pub)|\S+\.pem")
 """A column of keys may also hold public keys, or the names of keys."""
