@@ -390,7 +390,7 @@ class OperationRequests:
                 f"--override takes `{HazardKind.BUSY}`, or the name of a Kubernetes, Slurm or Ceph service ({names}), "
                 f"not {strange[0]!r}"
             )
-            raise ProblemError("refused", f"{text}; the quorum guard needs --override-quorum CLUSTER")
+            raise ProblemError("bad-input", f"{text}; the quorum guard needs --override-quorum CLUSTER")
         typed = body.override_quorum
         if typed and typed != self._cluster_name():
             raise ProblemError(

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import posixpath
 import re
-import shutil
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -64,7 +63,7 @@ async def read_node_data(host: Host, services: Sequence[Service]) -> NodeData:
     """
     await host.require_working_shell()
     has = await host.run(("sh", "-c", "command -v zstd"), timeout=COMMAND_TIMEOUT)
-    codec = "zstd" if has.status == 0 and shutil.which("zstd") else "gzip"
+    codec = "zstd" if has.status == 0 else "gzip"
     link = await host.run(("readlink", SYSTEM_PROFILE), timeout=COMMAND_TIMEOUT)
     found = [await _read_service_data(host, service) for service in services]
     nixos = await real_path(host, NIXOS_CONFIG_DIR, min_depth=1) or ""
