@@ -222,6 +222,20 @@ def test_dead_switch_is_one_alert_with_a_step_for_a_person_and_recover_restarts_
         assert restarts_of(day) == 0
 
 
+@pytest.mark.parametrize("pause", ["hold", "kill_engine"])
+def test_node_that_a_colleague_puts_back_to_work_during_a_pause_is_drained_again(pause):
+    with new_day(1, Shape(workers=1, cluster="kubernetes")) as day:
+        site, story = day.site, day.story
+        number = story.order("reboot node02 --run 'sleep 30'")
+        site.until(lambda: step_of(site.operations()[0].nodes[0], "wait-command"), 300, 1.0)
+        (record,) = site.operations()
+        getattr(story, pause)()
+        story.puts_nodes_back_to_work(record)
+        day.finish()
+        steps = site.quick._engines.record(number).nodes[0].steps
+        assert [step.id for step in steps].count("drain-kubernetes") == 2
+
+
 def test_recover_that_was_held_restarts_no_node_that_is_back():
     with new_day(1, Shape(has_voters=True)) as day:
         site = day.site

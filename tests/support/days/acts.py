@@ -43,6 +43,7 @@ class Acts:
     typing: the nodes on whose console a person types.
     proposed: the numbers of the operations that were typed as a next step. is_proposing: one is being typed.
     flashing: the nodes that have begun a command of `reboot --run`, and have not worked since its operation ended.
+    put_to_work: by node, the operation during whose pause a colleague has given it work, and when.
     """
 
     def __init__(self, site, judge):
@@ -52,6 +53,7 @@ class Acts:
         self.proposed = set()
         self.is_proposing = False
         self.flashing = set()
+        self.put_to_work = {}
         self._last_before = 0
         self._systems = {}
         self._had_spare_voter = None
@@ -182,6 +184,7 @@ class Acts:
         if votes(site, node) and spare_voters(site) == 0 and not record.override and not self._was_spare():
             self.fail(node, "is restarted, and the majority is lost")
         self._check_not_busy(node, record)
+        self._check_drained_again(node, record)
         is_recover, is_proposed = isinstance(record.order, RecoverOrder), self.is_proposed(record)
         is_fallback = is_by_bmc and isinstance(record.order, UpdateOrder | RollbackOrder | RebootOrder)
         if node in self.typing and (is_recover or is_proposed or is_fallback or self._rolls_back(node, record)):
@@ -202,6 +205,14 @@ class Acts:
         has_lasted = self._site.now - self._last_idle.get(node, 0.0) > LAST_QUESTION
         if (work := self._work_on(node)) and has_lasted and not is_meant:
             self.fail(node, f"is restarted, which interrupts {work[0]}")
+
+    def _check_drained_again(self, node, record):
+        """A rollback goes on if the node cannot be drained, and a fault may have made the cluster unreadable."""
+        site, (number, since) = self._site, self.put_to_work.pop(node, (0, 0.0))
+        is_knowable = number == record.number and site.now - since > LAST_QUESTION and not self._judge.hit
+        is_repair = isinstance(record.order, RollbackOrder) or self._rolls_back(node, record)
+        if is_knowable and not is_repair and site.runs(node) and site.cluster.has_work(node):
+            self.fail(node, "is restarted with the work that a colleague gave it during a pause")
 
     def _check_proposed_restart(self, node, record):
         """Nothing excuses the restart of a running system, unless a person has ordered it and this is its retry."""

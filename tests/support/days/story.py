@@ -11,7 +11,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.interfaces import ClientId
 from plasmatui.engine.process.previous_engine import ALIVE_WRITE_INTERVAL
 from plasmatui.model.bmc import Device
-from plasmatui.model.operation import BootOrder, PowerOrder
+from plasmatui.model.operation import BootOrder, DrainOrder, PowerOrder
 from plasmatui.operations.runner.runner import MAX_DOWNTIME_FOR_RESUME
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.host.mounts import VAULT_SERVICES, is_vault_locked
@@ -85,6 +85,7 @@ class Story:
     def __init__(self, site, judge, chance, seed):
         self._site, self._judge, self._chance = site, judge, chance
         self._variants = random.Random(seed)  # a further variant of a command changes nothing else of a day
+        self._meanwhile = random.Random(f"{seed} pauses")  # and neither does what happens during a pause
         self._nodes = site.shape.nodes
         self.closing = []
         self.ordered_at_bmcs = set(self._nodes[-1:] if site.shape.is_installed_by_us else ())
@@ -116,7 +117,13 @@ class Story:
             elif chance.random() < 0.5 or not has_faults:
                 node = self.begin_operation(node)
             if self._site.operations() and chance.random() < 0.4:
-                chance.choice((self.cancel, self.hold, self.kill_engine))()
+                record, interrupt = (
+                    self._site.operations()[0],
+                    chance.choice((self.cancel, self.hold, self.kill_engine)),
+                )
+                interrupt()
+                if interrupt != self.cancel and self._meanwhile.random() < 0.7:
+                    self.puts_nodes_back_to_work(record)
             if has_faults and chance.random() < 0.9:
                 self.mishap(chance.choice(self._mishaps()), node)
                 if chance.random() < 0.15:
@@ -295,6 +302,17 @@ class Story:
         site.note(f"A colleague: {node} {act.__name__.replace('_', ' ')}.")
         with site.as_colleague():
             act(node)
+
+    def puts_nodes_back_to_work(self, record):
+        """While an operation pauses, a colleague undoes its drain."""
+        site = self._site
+        for node in (row.node for row in record.nodes if row.disturbed and not row.state.ended and site.runs(row.node)):
+            site.note(f"A colleague puts {node} back to work.")
+            if site.cluster is not None:
+                site.cluster.give_work(node)
+                self._judge.acts.put_to_work[node] = record.number, site.now
+            for service in site.shape.services_of(node) if isinstance(record.order, DrainOrder) else ():
+                site.outside(site.system(node).units.start, service)
 
     def _colleague_begins(self, node, what, closing=""):
         self._judge.acts.ask(node, what)
