@@ -214,16 +214,15 @@ class Engine:
             in_use, lambda: self._connections.hosts, lambda: self._connections.cluster, self._store.cordoned_nodes
         )
         self._workload_monitor = WorkloadMonitor(self._store, workloads, lambda: bool(self._server.clients))
+        finder = self._possible_raft_member_finder()
         self._quorum_guard = guard = QuorumGuard(
             in_use,
             lambda: self._connections.cluster,
             self._memory,
-            self._possible_raft_member_finder(),
+            finder,
             self._store.cordoned_nodes,
             self._coordinator,
-            WorkloadGuard(
-                workloads, lambda: self._store.states, self._possible_raft_member_finder().nodes_without_running_system
-            ),
+            WorkloadGuard(workloads, lambda: self._store.states, finder.nodes_that_are_off, finder.nodes_in_installer),
             lambda: self._connections.hosts,
             self._store.drained_nodes,
         )
@@ -775,7 +774,13 @@ class Engine:
         async def power(node: str) -> Power:
             return (await self._backend.query(node, "power")).power or Power.UNKNOWN
 
-        return PossibleRaftMemberFinder(lambda node: self._store.states.get(node) or NodeState(node), power)
+        async def does_installer_answer(node: str) -> bool:
+            fingerprints = self._boot_watch.boots.host_key_fingerprints(node)
+            return await self._connections.hosts.does_installer_answer(node, fingerprints)
+
+        return PossibleRaftMemberFinder(
+            lambda node: self._store.states.get(node) or NodeState(node), power, does_installer_answer
+        )
 
     def _rollout_pace_from_policy(self) -> Pace:
         policy = self._active_inventory.current.policy

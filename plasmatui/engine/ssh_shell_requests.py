@@ -17,6 +17,8 @@ from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError
+from plasmatui.model.facts import SystemKind
+from plasmatui.model.node import NodeState
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:  # asyncssh takes a fifth of a second
@@ -51,7 +53,7 @@ class ShellRequests:
     async def _prepare_shell(self, session: Session, _: int, body: wire.AskShell) -> wire.ReplyBody:
         if body.node not in self._store.nodes:
             raise ProblemError("unknown-node", f"the inventory has no node {clean_line(body.node, 64)}")
-        installer = self._store.states[body.node].booted_installer
+        installer = _needs_installer_login(self._store.states[body.node])
         await asyncio.to_thread(importlib.import_module, "plasmatui.remote.hosts")
         guest = session.id.origin.uid not in (-1, 0, os.getuid())
         try:
@@ -129,3 +131,11 @@ class ShellRequests:
         await host.read_boot_id()
         await hosts.host_key_file.replace(target.host_key_name, [host.host_key])
         return self._ssh_argv(target, guest, hosts.host_key_file.keys_of(target.host_key_name))
+
+
+def _needs_installer_login(state: NodeState) -> bool:
+    """Whether the node runs an installer that is not known to accept the system's login, as one does after kexec."""
+    system = state.facts.system
+    boot_began = state.stage.since if state.stage is not None else 0.0
+    accepts_system_login = system is not None and system.kind is SystemKind.INSTALLER and system.at > boot_began
+    return state.runs_installer and not accepts_system_login

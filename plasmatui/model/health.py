@@ -452,6 +452,8 @@ def state_word(state: NodeState) -> str:
     if word != "unknown":
         return word
     boot = _LABEL_BY_BOOT_OUTCOME.get(state.stage.outcome, "") if state.stage is not None else ""
+    if state.stage is not None and state.stage.ended_in_installer and not state.runs_installer:
+        boot = ""
     return boot if boot == "booting" else "busy" if state.operation else boot or word
 
 

@@ -20,6 +20,10 @@ WITH_SYSTEM = INSTALLED | {Lifecycle.JOINING, Lifecycle.INSTALLED}
 
 INSTALL_LOOP = "install-loop"
 
+CLUSTER_REPORTING_LAG = 300.0
+"""Seconds for which a cluster may still call a node ready after it has gone down. Slurm's `SlurmdTimeout` is the
+longest default."""
+
 _NETWORK_BOOT_STAGES = (Stage.DHCP_LOADER, Stage.TFTP_LOADER, Stage.DHCP_IPXE, Stage.IPXE_SCRIPT)
 
 
@@ -147,6 +151,11 @@ class StageState(msgspec.Struct, frozen=True):
     may_go_on: bool = False
     has_crashed: bool = False
 
+    @property
+    def ended_in_installer(self) -> bool:
+        """Whether this boot has reached an installer. For what the machine runs now, see `NodeState.runs_installer`."""
+        return self.outcome == "installer-up"
+
 
 class NodeLock(msgspec.Struct, frozen=True):
     """A lock by which a user keeps others from changing a node.
@@ -273,29 +282,37 @@ class NodeState(msgspec.Struct, frozen=True):
         return self.default_has_worked and not self.has_crashed
 
     @property
-    def booted_installer(self) -> bool:
-        """Whether its last boot has ended in an installer. It may have been switched off since."""
-        return self.stage is not None and self.stage.outcome == "installer-up"
+    def runs_installer(self) -> bool:
+        """Whether it runs an installer now, by the newest evidence."""
+        return self.power.value is not Power.OFF and self.was_last_seen_in_installer
 
     @property
-    def runs_installer(self) -> bool:
-        """Whether it runs an installer now. If no boot was watched, the last login tells."""
-        if self.power.value is Power.OFF:
-            return False
-        if self._installer_answered_last():
-            return True
-        if self.stage is not None:
-            return self.booted_installer or self._is_in_install_loop(self.stage)
-        return self.facts.system is not None and self.facts.system.kind is SystemKind.INSTALLER
+    def was_last_seen_in_installer(self) -> bool:
+        """Whether the newest evidence shows an installer. The machine may have been switched off since.
 
-    def _installer_answered_last(self) -> bool:
-        """Whether a login to the machine's installer is the most recent observation of it."""
-        login = self.facts.identity("installer")
-        if login is None:
+        A machine can leave its installer unseen, so a later login to a system outweighs the watched boot. So does its
+        cluster, unless its disks have no system that it could have returned to.
+        """
+        seen_at, system = self.installer_seen_at, self.facts.system
+        if seen_at is None:
             return False
-        system_seen = self.facts.system.at if self.facts.system else 0.0
-        boot_seen = self.stage.since if self.stage else 0.0
-        return login.at > max(system_seen, boot_seen, self.power.since)
+        if system is not None and system.kind is not SystemKind.INSTALLER and system.at >= seen_at:
+            return False
+        ready_since = (each.at for each in self.facts.workloads if each.ready)
+        return not (self.holds_system and any(at > seen_at + CLUSTER_REPORTING_LAG for at in ready_since))
+
+    @property
+    def installer_seen_at(self) -> float | None:
+        """Unix seconds of the last sign of an installer in the current boot, or None. It may have been left since."""
+        stage, system, login = self.stage, self.facts.system, self.facts.identity("installer")
+        signs = []
+        if stage is not None and (stage.ended_in_installer or self._is_in_install_loop(stage)):
+            signs.append(stage.since)
+        if system is not None and system.kind is SystemKind.INSTALLER and (stage is None or system.at > stage.since):
+            signs.append(system.at)
+        if login is not None and login.at > max(stage.since if stage else 0.0, self.power.since):
+            signs.append(login.at)
+        return max(signs, default=None)
 
     @property
     def in_rescue(self) -> bool:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
+from plasmatui.model.facts import SystemKind
 from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.connection_opener import CONNECT_LIMIT, ConnectionOpener
 from plasmatui.remote.fingerprints import Fingerprint, fingerprint_of
@@ -16,6 +17,7 @@ from plasmatui.remote.host import Host
 from plasmatui.remote.host_key_policy import AcceptNew, HostKeyPolicy, KnownKeysOnly, PinnedKeys
 from plasmatui.remote.installed_host_keys import HostKeyFile
 from plasmatui.remote.jump_hosts import JumpHost
+from plasmatui.remote.system_facts import read_facts
 from plasmatui.remote.target import SshTarget, TargetRole, kexec_target, other_host_target, target_of
 
 _KEXEC_ROLE = "kexec"
@@ -72,6 +74,24 @@ class Hosts:
                 lasting=True,
             )
         return self._get_or_create_host(node, TargetRole.INSTALLER, trust)
+
+    async def does_installer_answer(self, node: str, fingerprints: frozenset[str]) -> bool:
+        """Whether the node's installer accepts a login now. The connections of operations are left alone.
+
+        `fingerprints` are those on its console in this boot. Without any, what answers must call itself an installer.
+        """
+        if not fingerprints and self._inventory.ssh.host_keys != "accept-new":
+            return False
+        trust = PinnedKeys(frozenset(map(Fingerprint, fingerprints))) if fingerprints else AcceptNew("probe")
+        try:
+            host = Host(target_of(self._inventory, node, TargetRole.INSTALLER), trust, self._opener)
+            try:
+                _, system = await read_facts(host)
+            finally:
+                await host.close_permanently("the installer was asked only once")
+        except CommandError:
+            return False
+        return bool(fingerprints) or system.kind is SystemKind.INSTALLER
 
     def kexec_installer_host(self, node: str, host_key: str) -> Host:
         """Return the `Host` for an installer started by kexec.

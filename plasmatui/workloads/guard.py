@@ -25,6 +25,8 @@ OUTAGE_DETECTION_SECONDS: Final = 60.0
 MAX_NODES_CHECKED_IN_PLAN: Final = 4
 """Nodes of a rolling order that its plan asks about. Each is asked about again when its turn has come."""
 
+NodeFilter = Callable[[frozenset[str]], Awaitable[frozenset[str]]]
+
 
 class WorkloadImpact(IntEnum):
     """What a disruptive step means for the work on a node."""
@@ -78,18 +80,21 @@ class WorkloadGuard:
     """Asks the clusters whether nodes may be disrupted. A cluster that cannot be asked refuses.
 
     Args:
-        find_idle_nodes: returns those of some nodes that certainly run nothing: they are off, or being installed.
+        find_nodes_that_are_off, find_nodes_in_installer: return those of some nodes that certainly run nothing. The
+            second may log in, so it is only asked if a cluster objects.
     """
 
     def __init__(
         self,
         workloads: WorkloadRegistry,
         get_node_states: Callable[[], Mapping[str, NodeState]],
-        find_idle_nodes: Callable[[frozenset[str]], Awaitable[frozenset[str]]],
+        find_nodes_that_are_off: NodeFilter,
+        find_nodes_in_installer: NodeFilter,
     ) -> None:
         self._workloads = workloads
         self._get_node_states = get_node_states
-        self._find_idle_nodes = find_idle_nodes
+        self._find_nodes_that_are_off = find_nodes_that_are_off
+        self._find_nodes_in_installer = find_nodes_in_installer
         self._recently_disrupted: dict[str, tuple[float, object]] = {}
 
     async def check_plan(
@@ -148,7 +153,24 @@ class WorkloadGuard:
     ) -> tuple[WorkloadObjection, ...]:
         if not self._clusters_of(nodes):
             return ()
-        nodes -= await self._find_idle_nodes(nodes)
+        nodes -= await self._find_nodes_that_are_off(nodes)
+        found = await self._ask_clusters(nodes, out_of_service, impact, skipped_clusters)
+        if not found:
+            return ()
+        states = self._get_node_states()
+        if seen_in_installer := [node for node in sorted(nodes) if node in states and states[node].runs_installer]:
+            await self._workloads.read_facts_by_node(seen_in_installer)  # a new engine has not polled the clusters yet
+        if installing := await self._find_nodes_in_installer(nodes):
+            return await self._ask_clusters(nodes - installing, out_of_service, impact, skipped_clusters)
+        return found
+
+    async def _ask_clusters(
+        self,
+        nodes: frozenset[str],
+        out_of_service: frozenset[str],
+        impact: WorkloadImpact,
+        skipped_clusters: Collection[str],
+    ) -> tuple[WorkloadObjection, ...]:
         out = (out_of_service | self._undetected_outages()) - nodes
 
         async def check_cluster(cluster: ClusterWorkload) -> Iterable[WorkloadObjection]:

@@ -1,10 +1,12 @@
 """What is expected of a node, from its lifecycle, its operation, and what people have asked for."""
 
 import asyncio
+import time
 from unittest.mock import Mock
 
 import pytest
 import pytest_asyncio
+from msgspec.structs import replace
 
 from plasmatui.engine.health import system_faults
 from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX, Expectations
@@ -113,7 +115,7 @@ async def test_refused_operation_leaves_all_requests_alone(site, order, effect):
     site.row(UpdateOrder(next_boot=True), "done", Effect.HARMLESS)
     site.row(BootOrder(), "done")
     refuse()
-    assert site.observe(stage=IN_INSTALLER).expected is Expected.RESCUE
+    assert site.observe(stage=replace(IN_INSTALLER, since=time.time() + 1)).expected is Expected.RESCUE
     site.row(POWER_OFF, "done")
     refuse()
     assert site.observe(power=OFF).expected is Expected.OFF

@@ -51,6 +51,10 @@ GROUPS = {"chainfire": VOTERS, "flaredb": VOTERS[:3]}
 ORDER = RollbackOrder()
 
 
+async def no_installer(_: str) -> bool:
+    return False
+
+
 class FakeJournal:
     """Keeps what an engine leaves to the next."""
 
@@ -161,7 +165,7 @@ class Rack(RuleBasedStateMachine):
         async def power(_: str) -> Power:
             return Power.ON
 
-        bare = PossibleRaftMemberFinder(lambda node: NodeState(node, lifecycle=Lifecycle.ENROLLED), power)
+        bare = PossibleRaftMemberFinder(lambda node: NodeState(node, lifecycle=Lifecycle.ENROLLED), power, no_installer)
         cluster = type("Clients", (), {"nodes_of": lambda _, name: GROUPS[name]})()
         guard = QuorumGuard(lambda: self.inventory, lambda: cast(Any, cluster), self.memory, bare)
         site = dataclasses.replace(
@@ -474,7 +478,7 @@ class Unseen:
         self.services = ("chainfire",)
         self.memory = JournalKeyValueStore(cast(Any, FakeJournal()))
         self.told: RaftGroup = RaftGroup("chainfire", error_by_node={"n1": "no connection to port 2379 in time"})
-        bare = PossibleRaftMemberFinder(lambda node: self.states.get(node) or NodeState(node), self.power)
+        bare = PossibleRaftMemberFinder(lambda node: self.states.get(node) or NodeState(node), self.power, no_installer)
         self.guard = QuorumGuard(lambda: self.inventory, lambda: cast(Any, self), self.memory, bare)
 
     def nodes_of(self, service: str) -> tuple[str, ...]:
@@ -547,7 +551,7 @@ async def test_a_bmc_that_hangs_leaves_the_power_unknown(unseen: Unseen, monkeyp
         raise AssertionError
 
     monkeypatch.setattr("plasmatui.engine.health.possible_raft_members.POWER_READ_TIMEOUT", 0.01)
-    assert await PossibleRaftMemberFinder(NodeState, hang).possible_members(("n1",)) == (
+    assert await PossibleRaftMemberFinder(NodeState, hang, no_installer).possible_members(("n1",)) == (
         "n1 may be on: its power is unknown",
     )
 
@@ -557,8 +561,8 @@ async def test_workloads_are_still_asked_about_a_machine_whose_firmware_found_no
         return Power.ON
 
     stage = StageState(Stage.FIRMWARE, 1.0, state="failed", outcome="stopped", nothing_boots=True)
-    members = PossibleRaftMemberFinder(lambda node: NodeState(node, stage=stage), on)
-    assert (await members.possible_members(("n1",)), await members.nodes_without_running_system(frozenset({"n1"}))) == (
+    members = PossibleRaftMemberFinder(lambda node: NodeState(node, stage=stage), on, no_installer)
+    assert (await members.possible_members(("n1",)), await members.nodes_in_installer(frozenset({"n1"}))) == (
         (),
         frozenset(),
     )

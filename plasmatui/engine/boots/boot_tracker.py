@@ -606,7 +606,8 @@ def _has_left_installer(state: NodeState, system: SystemFacts) -> bool:
     """
     last = state.facts.system
     has_booted = system.kind is not SystemKind.INSTALLER and (last is None or last.boot_id != system.boot_id)
-    return has_booted and state.in_rescue and not state.expected.is_changing
+    is_rescue_boot = state.holds_system and state.installer_seen_at is not None  # even if its cluster has disproved it
+    return has_booted and is_rescue_boot and state.power.value is not Power.OFF and not state.expected.is_changing
 
 
 def _login_disproves_stopped_boot(state: NodeState, system: SystemFacts) -> bool:

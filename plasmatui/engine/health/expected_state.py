@@ -189,7 +189,7 @@ class Expectations:
             return False
         if state.lifecycle in INSTALLED or self._memory.get(ANSWERED + state.name):  # an image in memory may serve
             return True
-        is_blank = not state.holds_system and _is_in_installer(state)
+        is_blank = not state.holds_system and state.was_last_seen_in_installer
         return not is_blank and bool(self._memory.get(LOGGED_IN_KEY_PREFIX + state.name))
 
     def _is_in_rescue(self, state: NodeState) -> bool:
@@ -198,7 +198,7 @@ class Expectations:
         Versions up to 0.8.0 did not store this, so an installer without a record counts as a rescue.
         """
         is_meant = self._memory.get(RESCUE_KEY_PREFIX + state.name) != _NOT_REQUESTED
-        return is_meant and state.holds_system and _is_in_installer(state)
+        return is_meant and state.holds_system and state.was_last_seen_in_installer
 
     def _clear_request(self, prefix: str, node: str) -> None:
         if self._memory.get(prefix + node) == _REQUESTED:
@@ -241,7 +241,3 @@ def _encoded_last_login(state: NodeState) -> bytes:
 
 def _encoded_boot_id(state: NodeState) -> bytes:
     return state.facts.system.boot_id.encode() if state.facts.system is not None else b""
-
-
-def _is_in_installer(state: NodeState) -> bool:
-    return state.booted_installer or state.runs_installer

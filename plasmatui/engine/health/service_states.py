@@ -62,7 +62,7 @@ def should_become_active(state: NodeState, health: Health) -> bool:
     It should if it is idle and its services are healthy. Services that run in an installer do not count.
     """
     waits = state.lifecycle in (Lifecycle.INSTALLED, Lifecycle.READY) and not state.operation
-    return waits and health is Health.OK and not state.booted_installer
+    return waits and health is Health.OK and not state.runs_installer
 
 
 def should_services_answer(state: NodeState, expected: Expected, answered_at: float | None, now: float = 0.0) -> bool:
@@ -77,7 +77,7 @@ def should_services_answer(state: NodeState, expected: Expected, answered_at: fl
         return False
     stage = state.stage
     if state.lifecycle is Lifecycle.INSTALLED:
-        return stage is None or (not state.booted_installer and now - stage.since >= FIRST_START_GRACE_PERIOD)
+        return stage is None or (not state.runs_installer and now - stage.since >= FIRST_START_GRACE_PERIOD)
     if stage is not None and stage.outcome != "healthy" and (answered_at or 0.0) <= stage.since:
         return False
     return expected is Expected.SERVING and (answered_at is not None or state.lifecycle is Lifecycle.ACTIVE)

@@ -340,7 +340,7 @@ class IdentityReader:
     def _has_system_answered(self, node: str) -> bool:
         """Whether the node's system or its installer has answered at its address."""
         route, _, answered = self._last_logins.get(node, ("", 0.0, False))
-        return (answered and route == self._route_to(node)) or self._store.states[node].booted_installer
+        return (answered and route == self._route_to(node)) or self._store.states[node].runs_installer
 
     def _is_off(self, node: str) -> bool:
         state = self._store.states.get(node)

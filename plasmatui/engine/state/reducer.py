@@ -157,7 +157,7 @@ def _apply_payload(state: NodeState, event: Event) -> NodeState:
         case NotesChanged():
             return _replace_if_changed(state, notes=payload.notes)
         case StageSeen():
-            return _replace_if_changed(state, stage=payload.stage)
+            return _apply_stage(state, payload, event)
         case HealthSeen():
             return _replace_if_changed(state, health=payload.health)
         case FactsSeen():
@@ -182,6 +182,15 @@ def _apply_lifecycle(state: NodeState, payload: LifecycleChanged) -> NodeState:
     keeps_system = state.holds_system and payload.lifecycle is not Lifecycle.DEPLOYING
     holds_system = keeps_system or payload.lifecycle in WITH_SYSTEM
     return _replace_if_changed(state, lifecycle=payload.lifecycle, flags=flags, holds_system=holds_system)
+
+
+def _apply_stage(state: NodeState, payload: StageSeen, event: Event) -> NodeState:
+    """Update the boot stage. If the clock was set back, an earlier login must not seem newer than the installer."""
+    facts, stage = state.facts, payload.stage
+    system = facts.system
+    if stage and stage.ended_in_installer and system and system.at > event.wall + MIN_CLOCK_SETBACK:
+        facts = msgspec.structs.replace(facts, system=msgspec.structs.replace(system, at=stage.begin - 1.0))
+    return _replace_if_changed(state, stage=stage, facts=facts)
 
 
 def _merge_facts(facts: NodeFacts, payload: FactsSeen) -> NodeFacts:

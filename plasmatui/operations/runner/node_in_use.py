@@ -263,7 +263,8 @@ def _runs_installer(state: NodeState) -> bool:
     notice that a node is gone.
     """
     system, installer = state.facts.system, state.facts.identity("installer")
-    return state.booted_installer and installer is not None and installer.at > (system.at if system else 0.0)
+    has_answered_last = installer is not None and installer.at > (system.at if system else 0.0)
+    return state.was_last_seen_in_installer and has_answered_last
 
 
 def times_entered_service(node: str, kv_store: KeyValueStore) -> int:
@@ -293,7 +294,7 @@ def summarize_node(plan: NodePlan, usage: NodeUsageSnapshot, site: SiteAccess, a
     state = site.state(plan.node)
     ssh, off = state.facts.identity("ssh"), _is_off(plan.node, site)
     system = state.facts.system if ssh is not None and ssh.at else None  # otherwise it was read at another address
-    installer = not off and state.booted_installer
+    installer = not off and state.runs_installer
     fresh = not off and system is not None and system.at >= state.power.since - MAX_SYSTEM_READING_AGE
     name = "its installer" if installer else system.name if fresh and system is not None else ""
     running = (*usage.descriptions, *filter(None, [name]))

@@ -173,8 +173,8 @@ def test_raft_group_is_believed_only_if_it_has_a_leader(state, groups, may_vote,
     assert diagnose(evidence_of(state, groups, NOW)) is cause
 
 
-def after_installer(kind):
-    return n1(stage=IN_INSTALLER, facts=NodeFacts(system=SystemFacts(NOW, kind)))
+def after_installer(kind, logged_in_at=NOW):
+    return n1(stage=IN_INSTALLER, facts=NodeFacts(system=SystemFacts(logged_in_at, kind)))
 
 
 HEALTHY = Readings(
@@ -190,7 +190,8 @@ READINGS = {
     "broken default generation": (n1(), {"default_is_broken": True}, Cause.BROKEN_DEFAULT),
     "has left the installer": (after_installer(SystemKind.NIXOS), {}, None),
     "login reached the installer": (after_installer(SystemKind.INSTALLER), {}, Cause.INSTALLER),
-    "no login since the installer": (after_installer(SystemKind.NIXOS), NO_LOGIN, Cause.INSTALLER),
+    "no login since the installer": (after_installer(SystemKind.NIXOS, 0.0), NO_LOGIN, Cause.INSTALLER),
+    "silent after it has left the installer": (after_installer(SystemKind.NIXOS), NO_LOGIN, Cause.SILENT),
 }
 
 

@@ -245,7 +245,7 @@ async def test_a_node_that_was_just_reset_counts_as_out_until_its_cluster_can_kn
     async def idle(nodes):
         return frozenset()
 
-    guard = WorkloadGuard(workloads_of("ceph"), lambda: {name: NodeState(name) for name in ("n1", "n2")}, idle)
+    guard = WorkloadGuard(workloads_of("ceph"), lambda: {name: NodeState(name) for name in ("n1", "n2")}, idle, idle)
     assert await guard.admit_disruption("n1", NOBODY, WorkloadImpact.ABRUPTLY, skip_all_checks=False) is None
 
     assert (

@@ -310,7 +310,7 @@ def guard_of(workloads, states=()):
     async def idle(nodes):
         return frozenset()
 
-    return WorkloadGuard(workloads, lambda: {each.name: each for each in states}, idle)
+    return WorkloadGuard(workloads, lambda: {each.name: each for each in states}, idle, idle)
 
 
 async def test_a_cluster_that_cannot_be_asked_refuses_plan_and_step(answers, workloads_of):
