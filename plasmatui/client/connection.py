@@ -319,14 +319,14 @@ class EngineClient:
                 on_item(message.body)
         else:
             self._track_running_operations(message.body)
-            if message.not_stored and self.on_not_stored is not None:
-                self.on_not_stored(message.not_stored)
             future = self._reply_future_by_id.pop(message.id, None)
             if future is not None and not future.done():
                 if message.problem is not None:
                     future.set_exception(EngineError(message.problem))
                 else:
                     future.set_result(message.body)
+            if message.not_stored and self.on_not_stored is not None:
+                self.on_not_stored(message.not_stored)
 
     def _track_running_operations(self, body: wire.ReplyBody | None) -> None:
         """Store the running operations of a reply, because later `Changes` contain only their changed rows.

@@ -54,7 +54,7 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
             options, store, link, ConsoleSubscriptions(link), keymap, Glyphs(options.ascii), store.now
         )
         link.on_online = self.context.hub.resume_after_reconnect
-        link.on_not_stored = lambda warning: show_toast(self.screen, warning, "warning")
+        link.on_not_stored = self._warn_not_stored
         for file in theme_files.values():
             self.register_theme(file.theme)
         self.theme_names = tuple(theme_files)
@@ -135,6 +135,10 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
             )
         for notification in toasts_to_evict(self.toasts, self.size.height if room is None else room.height):
             self.remove_toast(notification)
+
+    def _warn_not_stored(self, warning: str) -> None:
+        """Show the warning after the request's own toast, which would replace it on a small screen."""
+        asyncio.get_running_loop().call_soon(show_toast, self.screen, warning, "warning")
 
     def before_toasts_drawn(self) -> None:
         if self.screen_stack and isinstance(self.screen, MainScreen):
