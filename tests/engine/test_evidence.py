@@ -13,6 +13,7 @@ from plasmatui.model.evidence import failed_services
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, WorkloadFacts
 from plasmatui.model.words import Health
+from plasmatui.operations.runner import node_in_use
 from plasmatui.operations.runner.confirmed_down import is_confirmed_down
 from tests.support.states import (
     BOOTED,
@@ -70,15 +71,22 @@ async def test_silence_does_not_show_that_a_node_is_down(fields, outcome, ago, h
     boot = SimpleNamespace(outcome=outcome, dead_end=outcome == "stopped", begin=time.time() - ago)
     earlier = Mock(halted=has_crashed_before, resets_itself=False)
     boots = Mock(current_boot=lambda _: boot, timelines=AsyncMock(return_value=(boot, earlier)))
-    assert (
-        await is_confirmed_down("n1", Mock(state=lambda _: node("n1", "node-down", **fields), boots=boots)) is is_down
-    )
+    site = Mock(state=lambda _: node("n1", "node-down", **fields), boots=boots, services=lambda _: None)
+    assert await is_confirmed_down("n1", site) is is_down
+
+
+@pytest.mark.parametrize("answering", [("etcd",), ()])
+async def test_node_that_has_left_its_rescue_unseen_is_not_down_while_a_service_answers(monkeypatch, answering):
+    monkeypatch.setattr(node_in_use, "read_answering_services", AsyncMock(return_value=answering))
+    site = Mock(state=lambda _: node("n1", stage=IN_INSTALLER))
+    site.services.return_value.services = (Mock(service="etcd", status=Health.OK),)
+    assert await is_confirmed_down("n1", site) is not bool(answering)
 
 
 async def test_node_that_restarts_after_the_crash_of_a_running_system_is_not_seen_down():
     crashed = Mock(dead_end=True, halted=True, resets_itself=True)
     following = Mock(dead_end=False, outcome="running", begin=time.time())
-    site = Mock(**{"boots.timelines": AsyncMock(return_value=(following, crashed))})
+    site = Mock(services=lambda _: None, **{"boots.timelines": AsyncMock(return_value=(following, crashed))})
     for boot, ago, is_down in ((crashed, 300, False), (crashed, 1000, True), (following, 1000, False)):
         panic = finding("kernel-panic", since=time.time() - ago)
         site.state.return_value = node("n1", panic, stage=replace(STOPPED, resets_itself=True))

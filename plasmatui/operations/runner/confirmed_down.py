@@ -7,6 +7,7 @@ from typing import Final
 
 from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.words import Power
+from plasmatui.operations.runner.node_in_use import has_answering_service
 from plasmatui.operations.runner.site_access import SiteAccess
 
 RESET_LOOP_WINDOW: Final = 900.0
@@ -17,7 +18,15 @@ again. This is as long as a self-test may take."""
 async def is_confirmed_down(node: str, site: SiteAccess) -> bool:
     """Whether there is evidence that the node's system is not running. Being unreachable is no evidence."""
     state = site.state(node)
-    if state.power.value is Power.OFF or state.runs_installer or state.signs.is_locked_up:
+    if state.power.value is Power.OFF or state.signs.is_locked_up:
+        return True
+    return await _has_last_boot_left_it_down(node, site) and not await has_answering_service(node, site)
+
+
+async def _has_last_boot_left_it_down(node: str, site: SiteAccess) -> bool:
+    """Judge by the last boot that was watched. The machine may have booted again unseen."""
+    state = site.state(node)
+    if state.runs_installer:
         return True
     boot = site.boots.current_boot(node)
     if boot is None or restarts_after_crash(state, time.time()):

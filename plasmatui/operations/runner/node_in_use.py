@@ -88,6 +88,11 @@ async def read_answering_services(clients: ClusterClients, node: str) -> tuple[s
     )
 
 
+async def has_answering_service(node: str, site: SiteAccess) -> bool:
+    """Whether a service of the node answers now. A node whose services were last seen silent is not asked."""
+    return bool(_last_answering_services(node, site) and await read_answering_services(site.cluster(), node))
+
+
 async def read_node_usage(nodes: Collection[str], site: SiteAccess) -> dict[str, NodeUsageSnapshot]:
     """Query the nodes' services and the raft groups, and return each node's use.
 
