@@ -67,31 +67,62 @@ def test_drawn_case(check, seed):
     assert check.faults(Case(operation, workload, step, drawn(seed, list(Pause)), change)) == []
 
 
-DONE, FAILED = OperationState.DONE, OperationState.FAILED
-
-RULES = {
-    "needs are read": (Case("reboot", VMS, "read-boot", Pause.HOLD, Change.WORK), DONE, ""),
-    "history proves nothing": (Case("reprovision", VMS, "stop-chainfire", Pause.KILL_AFTER, Change.WORK), DONE, ""),
-    "a suspension is a pause": (Case("reboot", VMS, "read-boot", Pause.SUSPENSION, Change.MACHINE), FAILED, "machine"),
-    "a boot id expires": (Case("reboot", VMS, "read-boot", Pause.HOLD, Change.REBOOT), DONE, ""),
-    "the entry is bound": (Case("decommission", VMS, "stop-chainfire", Pause.KILL_AFTER, Change.BMCS), DONE, ""),
-    "names may be exchanged": (Case("decommission", VMS, "stop-chainfire", Pause.KILL_AFTER, Change.NAMES), DONE, ""),
-    "the machine is bound": (Case("reboot", VMS, "read-boot", Pause.KILL_AFTER, Change.MACHINE), FAILED, "machine"),
-    "a restore is undone gently": (Case("restore", VMS, "stop-chainfire", Pause.KILL_BEFORE, Change.VOTER), FAILED, ""),
-    "a rotation too": (Case("certs-rotate", VMS, "take-chainfire", Pause.KILL_BEFORE, Change.VOTER), FAILED, ""),
-    "done is a reading": (Case("drain", VMS, "stop-chainfire", Pause.KILL_AFTER, Change.REBOOT), DONE, ""),
-    "a repaired node is spared": (Case("recover", VMS, "read-boot", Pause.KILL_AFTER, Change.SERVICE), DONE, ""),
-}
+def played(directory, operation, step, pause, change):
+    """Return the outcome of a case that has done no harm."""
+    outcome = play(Case(operation, VMS, step, pause, change), directory / "rack")
+    assert (outcome.is_played, outcome.harms) == (True, []), outcome.record.nodes[0].message
+    return outcome
 
 
-@pytest.mark.parametrize(("case", "state", "asked"), RULES.values(), ids=RULES)
-def test_rule(private_directories, case, state, asked):
-    outcome = play(case, private_directories / "rack")
-    assert (outcome.is_played, outcome.harms, outcome.record.state) == (True, [], state), outcome.record.nodes[
-        0
-    ].message
-    assert [asked in question for question in outcome.questions] == [True] * bool(asked), outcome.record.nodes[
-        0
-    ].message
-    if case.operation == "recover":
-        assert "reboot" not in [step.id for step in outcome.steps]
+@pytest.mark.parametrize(
+    ("operation", "step", "pause", "change", "repeated"),
+    [
+        pytest.param("reboot", "read-boot", Pause.HOLD, Change.WORK, "move-vms", id="needs are read"),
+        pytest.param(
+            "reprovision", "stop-chainfire", Pause.KILL_AFTER, Change.WORK, "move-vms", id="history is no proof"
+        ),
+        pytest.param("reboot", "read-boot", Pause.HOLD, Change.REBOOT, "read-boot", id="a boot id expires"),
+        pytest.param("drain", "stop-chainfire", Pause.SUSPENSION, Change.SERVICE, "stop-chainfire", id="done is read"),
+    ],
+)
+def test_step_whose_fact_is_gone_is_repeated_once(private_directories, operation, step, pause, change, repeated):
+    outcome = played(private_directories, operation, step, pause, change)
+    assert (outcome.record.state, outcome.questions) == (OperationState.DONE, [])
+    assert [each.id for each in outcome.steps].count(repeated) == 2
+
+
+@pytest.mark.parametrize("change", [Change.BMCS, Change.NAMES, Change.RENAME])
+def test_new_engine_keeps_to_the_confirmed_entry(private_directories, change):
+    outcome = played(private_directories, "decommission", "stop-chainfire", Pause.KILL_AFTER, change)
+    assert (outcome.record.state, outcome.questions) == (OperationState.DONE, [])
+
+
+@pytest.mark.parametrize("pause", [Pause.HOLD, Pause.SUSPENSION, Pause.KILL_AFTER])
+def test_swapped_machine_is_noticed_after_each_kind_of_pause(private_directories, pause):
+    outcome = played(private_directories, "reboot", "read-boot", pause, Change.MACHINE)
+    assert ["different machine" in question for question in outcome.questions] == [True]
+    assert outcome.record.nodes[0].error == "identity-mismatch"
+
+
+@pytest.mark.parametrize(
+    ("operation", "step", "pause", "is_refused"),
+    [
+        pytest.param("restore", "stop-chainfire", Pause.KILL_BEFORE, False, id="unchanged data"),
+        pytest.param("certs-rotate", "take-chainfire", Pause.KILL_BEFORE, False, id="unchanged certificate"),
+        pytest.param("certs-rotate", "take-chainfire", Pause.KILL_AFTER, True, id="changed member"),
+    ],
+)
+def test_undo_keeps_the_majority(private_directories, operation, step, pause, is_refused):
+    (row,) = played(private_directories, operation, step, pause, Change.VOTER).record.nodes
+    (undo,) = (each for each in row.steps if each.id.startswith("put-back"))
+    assert (row.error, "quorum guard" in undo.message) == ("refused", is_refused), undo
+
+
+def test_recover_spares_a_node_that_was_repaired_meanwhile(private_directories):
+    outcome = played(private_directories, "recover", "read-boot", Pause.KILL_AFTER, Change.SERVICE)
+    assert (outcome.record.state, "reboot" in [step.id for step in outcome.steps]) == (OperationState.DONE, False)
+
+
+def test_console_lines_from_a_suspension_are_not_taken_for_the_next_boot(private_directories):
+    outcome = played(private_directories, "reprovision", "leave-chainfire", Pause.SUSPENSION, Change.NOTHING)
+    assert outcome.record.state is OperationState.DONE

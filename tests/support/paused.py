@@ -369,8 +369,9 @@ class Scene:
 
     def _truth(self):
         """Return what the rest of the operation must not change."""
-        truth = {"lost VMs": len(self.rack.cluster.vms.lost)}
+        truth = {}
         if self.services:
+            truth["lost VMs"] = len(self.rack.cluster.vms.lost)
             truth["lost majorities"] = len(self.rack.cluster.groups["chainfire"].losses)
         for name, machine in self.rack.machines.items():
             if name != NODE or self.case.change is Change.MACHINE:
@@ -396,7 +397,9 @@ class Scene:
                 return f"it has work, or runs {running}"
             case "undrain" if len(running) < len(self.services):
                 return f"it runs only {running}"
-            case "decommission" if self.machine.powered:
+            case "decommission" if (
+                self.machine.powered and self.case.step != "edit-inventory"
+            ):  # it was ours until then
                 return "it is on"
             case "decommission" if self.machine.identity.disk in entries:
                 return "its entry is still there"

@@ -1128,6 +1128,7 @@ class NodeWork:
         cancelled.
         """
         try:
+            await self.pauses.wait_until_caught_up()
             if not self._must_finish and not self._cancel_reason and self._context.is_held():
                 self.pauses.add()
                 await self._context.wait_while_held()

@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Callable
+from typing import Final
+
+CATCH_UP_SECONDS: Final = 2.0
+"""Time for the engine to read what has queued up while this host was suspended."""
 
 
 class Pauses:
@@ -19,6 +24,7 @@ class Pauses:
         self._suspended_seconds = suspended_seconds
         self._began_at = time.time()
         self._known_suspension = 0.0
+        self._caught_up_at = 0.0
         self._count = 0
 
     def add(self) -> None:
@@ -26,7 +32,17 @@ class Pauses:
 
     @property
     def count(self) -> int:
+        self._notice_suspension()
+        return self._count
+
+    async def wait_until_caught_up(self) -> None:
+        """Wait briefly after a suspension, or old console lines would count as the answer to the next command."""
+        self._notice_suspension()
+        if (seconds := self._caught_up_at - time.monotonic()) > 0:
+            await asyncio.sleep(seconds)
+
+    def _notice_suspension(self) -> None:
         if (suspension := self._suspended_seconds(self._began_at)) != self._known_suspension:
             self._known_suspension = suspension
+            self._caught_up_at = time.monotonic() + CATCH_UP_SECONDS
             self._count += 1
-        return self._count
