@@ -10,6 +10,8 @@ From the source of `nixos-anywhere.sh`, 1.13.0 and later:
   `OS_RELEASE_ARGV`.
 - It begins ssh's arguments with `UserKnownHostsFile=/dev/null` and `StrictHostKeyChecking=no`. ssh uses the first value
   of an option (ssh_config(5)), so `--ssh-option` cannot pin a host key. `remote.ssh_wrapper` can.
+- With `-i`, it runs `ssh-keygen -y` on a copy of the key, which fails if that has a passphrase. So only the wrapper
+  names the key.
 """
 
 from __future__ import annotations
@@ -82,7 +84,6 @@ class InstallSettings(msgspec.Struct, frozen=True):
         program: path of nixos-anywhere. features: its supported options.
         address: of the node in the installer. user: login for `kexec`; the other phases log in as root.
         disko, mount, toplevel: store paths of diskoScript, mountScript and the system, built on this host.
-        key: private key file without a passphrase; empty for the keys of the agent and of the user.
         substitute: whether the node may fetch from binary caches.
         json_log: file to which every started nix appends its internal-json; "" for a nix before
             `JSON_LOG_MIN_NIX_VERSION`.
@@ -99,7 +100,6 @@ class InstallSettings(msgspec.Struct, frozen=True):
     mount: str = ""
     user: str = "root"
     port: int = 22
-    key: str = ""
     substitute: bool = True
     json_log: str = ""
     keys: tuple[tuple[str, str], ...] = ()
@@ -135,8 +135,6 @@ def phase_argv(installation: InstallSettings, phase: InstallPhase, extra_files: 
     argv += ["--phases", "disko" if phase is InstallPhase.MOUNT else phase.value]
     if features.build_on and not installation.from_flake:
         argv += ["--build-on", "local"]  # otherwise each call first checks where it could build
-    if installation.key:
-        argv += ["-i", installation.key]
     # It changes the port after kexec only if it was given one.
     if installation.port != 22 or phase is InstallPhase.KEXEC:
         argv += ["--ssh-port", str(installation.port)]

@@ -32,7 +32,7 @@ from plasmatui.remote.inconclusive_results import retry_while_inconclusive
 from plasmatui.remote.login_shell import CommandNotRunError, ShellGreetingError
 from plasmatui.remote.output_stream import OutputRelay, OutputSink
 from plasmatui.remote.shared_connection import SharedConnection
-from plasmatui.remote.ssh_wrapper import write_wrapper
+from plasmatui.remote.ssh_wrapper import LaterSshd, write_wrapper
 from plasmatui.remote.sudo import sudo_prefix, sudo_refusal
 from plasmatui.remote.target import SshTarget
 from plasmatui.remote.tracing import traced_program
@@ -115,7 +115,7 @@ class Host:
         """The host key (`TYPE BASE64`) that was last accepted; "" before the first connection."""
         return self._route.host_key if self._route else ""
 
-    async def write_ssh_wrapper(self, directory: Path, path: str, later_port: int | None = None) -> None:
+    async def write_ssh_wrapper(self, directory: Path, path: str, later: LaterSshd | None = None) -> None:
         """Connect, then write an `ssh` wrapper script into `directory`.
 
         With it, nix and nixos-anywhere use the same route and host key (`write_wrapper`). Raises the same errors as
@@ -124,7 +124,7 @@ class Host:
         await self.require_working_shell()
         assert self._route is not None
         self._opener.replace_dead_ssh_agent()
-        await asyncio.to_thread(write_wrapper, directory, self._route, path, later_port)
+        await asyncio.to_thread(write_wrapper, directory, self._route, path, later)
 
     @property
     def is_connected(self) -> bool:

@@ -48,6 +48,12 @@ def algorithms_to_offer(known: Collection[str]) -> list[str]:
     return [name for name, _ in sorted(_SIGNATURE_ALGORITHMS, key=lambda pair: pair[1] not in known)]
 
 
+def allows_key_type(target: SshTarget, key_type: str) -> bool:
+    """Whether the target's `HostKeyAlgorithms` allow a host key of this type, such as "ssh-rsa"."""
+    allowed = target.settings.host_key_rules.algorithms
+    return not allowed or any(name in allowed for name, kind in _SIGNATURE_ALGORITHMS if kind == key_type)
+
+
 class HostKeyChecker(HandshakeObserver):
     """Checks the host key of one connection.
 

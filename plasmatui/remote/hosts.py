@@ -96,7 +96,7 @@ class Hosts:
     def kexec_installer_host(self, node: str, host_key: str) -> Host:
         """Return the `Host` for an installer started by kexec.
 
-        It must present `host_key`, the key of the system that it replaced.
+        It must present `host_key`, a key of the system that it replaced.
 
         Raises:
             CommandError: id "ssh-refused": the node is unknown.

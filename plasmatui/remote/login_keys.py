@@ -5,6 +5,7 @@ The order matters: sshd ends a connection after six refused keys (MaxAuthTries).
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import copy
 import functools
@@ -121,6 +122,18 @@ async def open_login_keys(target: SshTarget, agent: LoginAgent | None) -> AsyncI
     finally:
         if agent is not None:
             agent.close()
+
+
+async def offered_public_keys(target: SshTarget) -> tuple[str, ...]:
+    """Return the keys and certificates that a login offers, each as `TYPE BASE64`. Raises as `open_login_keys`."""
+    async with open_login_keys(target, agent_of(target)) as pairs:
+        return tuple(_public_key_line(pair.public_data) for pair in pairs)
+
+
+def _public_key_line(blob: bytes) -> str:
+    """Format a key in SSH's wire format, which begins with its type (RFC 4253, section 6.6)."""
+    kind = blob[4 : 4 + int.from_bytes(blob[:4])]
+    return f"{kind.decode(errors='replace')} {base64.b64encode(blob).decode()}"
 
 
 def _keys_in_offer_order(target: SshTarget, agent_keys: dict[bytes, asyncssh.SSHKeyPair]) -> list[asyncssh.SSHKeyPair]:

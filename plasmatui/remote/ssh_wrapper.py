@@ -10,7 +10,7 @@ import os
 import shlex
 import shutil
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -23,7 +23,15 @@ SERVER_ALIVE_INTERVAL: Final = 15
 """Seconds between two keep-alive messages of an SSH connection. It is closed after four without an answer."""
 
 
-def write_wrapper(directory: Path, route: ConnectionRoute, path: str, later_port: int | None = None) -> None:
+@dataclass(frozen=True)
+class LaterSshd:
+    """The sshd that will take the place of a node's present one, as after kexec. `host_key` is `TYPE BASE64`."""
+
+    port: int
+    host_key: str
+
+
+def write_wrapper(directory: Path, route: ConnectionRoute, path: str, later: LaterSshd | None = None) -> None:
     """Write the program `ssh` and its files into a private directory, which the caller puts first in PATH.
 
     nixos-anywhere, its ssh-copy-id and nix find ssh by PATH (their packages add their own ssh at the end). Options of
@@ -31,8 +39,7 @@ def write_wrapper(directory: Path, route: ConnectionRoute, path: str, later_port
 
     Args:
         path: PATH in which the real ssh is searched.
-        later_port: a port to which the node's sshd will move, with the same host key. The wrapper then leaves the port
-            to its caller.
+        later: it is trusted too. The wrapper then leaves the port to its caller.
 
     Raises:
         CommandError: id "program-missing": there is no ssh.
@@ -45,9 +52,9 @@ def write_wrapper(directory: Path, route: ConnectionRoute, path: str, later_port
     known_hosts, node = directory / "known_hosts", route.target
     ssh = [str(Path(real).absolute()), "-F", "/dev/null"]
     keys = [f"{node.known_hosts_address} {route.host_key}"]
-    if later_port is not None:
-        keys.append(f"{replace(node, port=later_port).known_hosts_address} {route.host_key}")
-    last = [(key, value) for key, value in _ssh_options(route, known_hosts) if key != "Port" or later_port is None]
+    if later is not None:
+        keys.append(f"{replace(node, port=later.port).known_hosts_address} {later.host_key}")
+    last = [(key, value) for key, value in _ssh_options(route, known_hosts) if key != "Port" or later is None]
     options = [part for key, value in last for part in ("-o", f"{key}={value}")]
     argv = [*ssh, *options]
     _write_lines(known_hosts, keys)

@@ -13,6 +13,7 @@ import dataclasses
 import importlib
 import re
 import shlex
+import shutil
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -44,7 +45,7 @@ from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.starting import bases_of
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction
 from plasmatui.nix import evaluation, evaluation_queue, job, local_programs
-from plasmatui.operations.install import nix_calls, system_build, system_copy_progress
+from plasmatui.operations.install import nix_calls, openssh_login, system_build, system_copy_progress
 from plasmatui.operations.update import package_diff
 from plasmatui.paths import engine_paths
 from plasmatui.sim.bmc.boot_flags import BootFlags
@@ -367,7 +368,16 @@ class Programs:
         patch.setattr(sim_nix, "ssh_options", lambda: shlex.split(_ENVIRONMENT.get().get("NIX_SSHOPTS", "")))
         front = sshclient.front_arguments
         patch.setattr(sshclient, "front_arguments", lambda: front(_ENVIRONMENT.get({}).get("PATH")))
-        for module in (evaluation, system_build, nix_calls, package_diff, local_programs, system_copy_progress):
+        starters = (
+            evaluation,
+            system_build,
+            nix_calls,
+            package_diff,
+            local_programs,
+            system_copy_progress,
+            openssh_login,
+        )
+        for module in starters:
             patch.setattr(module, "run_local", self._run_local)
         patch.setattr(job, "start_job", self._start)
         patch.setattr(job, "is_alive", lambda process: process.pid in self._running)
@@ -376,6 +386,8 @@ class Programs:
 
     def _begin(self, argv: Sequence[str], env: Mapping[str, str], out: Take, err: Take) -> asyncio.Task[int]:
         program = Path(argv[0])
+        if program.name == "ssh":  # the engine's wrapper, whose options the simulated ssh reads by itself
+            program = Path(shutil.which("nix", path=env["PATH"]) or "").with_name("ssh")
         context = self._loop.outside.copy()
         context.run(_PRINTED.set, (out, err))
         context.run(_ENVIRONMENT.set, dict(env))

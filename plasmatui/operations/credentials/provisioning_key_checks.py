@@ -28,13 +28,12 @@ def why_login_refused(node: str, inventory: Inventory, configuration: Configurat
         configuration: the new system's configuration; None while it is unknown.
         boots: the node has yet to boot its installer, from the published image.
     """
-    public = _public_key(inventory)
+    own = inventory.ssh_entries.get(node, SshEntry())
+    private = own.key or inventory.ssh.key
+    public = _public_key(private)
     if not public:
         return ""
-    key = f"{inventory.ssh.key}.pub"
-    own = inventory.ssh_entries.get(node, SshEntry())
-    if own.key:
-        return ""
+    key = f"{private}.pub"
     user = own.user or inventory.ssh.user
     let_in = configuration.authorized_keys_for(user) if configuration is not None else None
     if let_in is not None and not has_key(let_in, public):
@@ -56,7 +55,7 @@ def advice_after_rotation(node: str, inventory: Inventory) -> str:
 
     Return "" if there are no such steps. This reads files.
     """
-    public = _public_key(inventory)
+    public = _public_key(inventory.ssh.key)
     if not public or not inventory.flake:
         return ""
     directory = inventory.flake_directory
@@ -92,12 +91,11 @@ def _image_renewal_commands(inventory: Inventory, node: str) -> str:
     return "`plasmatui images fetch`" if is_fetched else "`plasmatui images build` and `plasmatui images deploy`"
 
 
-def _public_key(inventory: Inventory) -> str:
-    """Return the public key of `ssh.key`.
+def _public_key(given: str) -> str:
+    """Return the public key of the private key file `given`.
 
     Return "" if the key comes from an agent, logs in with an SSH certificate, or cannot be read.
     """
-    given = inventory.ssh.key
     if not given or Path(os.path.expanduser(f"{given}-cert.pub")).exists():
         return ""
     try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from plasmatui.inventory.inventory import Inventory
@@ -24,6 +25,7 @@ from plasmatui.operations.runner.ssh import system_host
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
+    from plasmatui.remote.ssh_wrapper import LaterSshd
 
 COPY_TIMEOUT = 6 * 3600.0
 STALL_TIMEOUT = 600.0
@@ -152,15 +154,17 @@ async def _run_nix_copy(work: NodeWork, job: StepJob, log: BuildLog, toplevel: s
         raise await error_from_nix_output(work.node, ending.code, log.plain_text, Stage.CLOSURE_COPY)
 
 
-async def pinned_ssh_environment(work: NodeWork, host: Host, later_port: int | None = None) -> dict[str, str]:
+def ssh_wrapper_directory(work: NodeWork) -> Path:
+    """Return the directory into which `pinned_ssh_environment` writes the program `ssh`."""
+    return work.site.jobs_dir / str(work.operation_number) / work.node / "ssh"
+
+
+async def pinned_ssh_environment(work: NodeWork, host: Host, later: LaterSshd | None = None) -> dict[str, str]:
     """Connect to `host`, write an ssh wrapper for it, and return an environment that uses it.
 
     In that environment, programs such as nix use the wrapper. It takes the same route, and accepts only the host key
-    that was verified here. For `later_port`, see `write_wrapper`.
+    that was verified here. For `later`, see `write_wrapper`.
     """
-    directory, path = (
-        work.site.jobs_dir / str(work.operation_number) / work.node / "ssh",
-        tool_path(work.site.inventory()),
-    )
-    await host.write_ssh_wrapper(directory, path, later_port)
+    directory, path = ssh_wrapper_directory(work), tool_path(work.site.inventory())
+    await host.write_ssh_wrapper(directory, path, later)
     return flake.copy_environment(tool_environment(work.site.inventory()), wrapper_dir=str(directory), path=path)

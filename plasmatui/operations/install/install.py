@@ -53,6 +53,7 @@ from plasmatui.operations.install.lockout_check import check_reachable, lockout_
 from plasmatui.operations.install.new_system_check import verify_system_steps, wait_for_new_system
 from plasmatui.operations.install.nix_calls import BUILD_TIMEOUT, NixProgressLine, NixRunner
 from plasmatui.operations.install.nixos_anywhere import NixosAnywhereRunner, has_left_installer, nixos_anywhere_steps
+from plasmatui.operations.install.openssh_login import check_openssh_key_on_running_system, check_openssh_login
 from plasmatui.operations.install.prerequisites import (
     RunningOs,
     check_login,
@@ -280,9 +281,14 @@ async def prepare(work: NodeWork, *, boots: bool = True, kexec: bool = False) ->
         boots: the node has yet to boot its installer. kexec: the installer has yet to be started by kexec.
     """
     tools = await find_tools(work)
-    configuration = await work.run_read_step(
-        "check-flake", lambda: _read_checked_configuration(work, boots=boots, kexec=kexec)
-    )
+
+    async def check() -> Configuration:
+        found = await _read_checked_configuration(work, boots=boots, kexec=kexec)
+        if boots and not work.history.was_started_earlier("power-up"):
+            await check_openssh_key_on_running_system(work)
+        return found
+
+    configuration = await work.run_read_step("check-flake", check)
     built = await work.run_read_step("build", lambda: build_for_install(NixRunner.of(work), configuration))
     source = await work.run_read_step(
         "check-secrets", lambda: _secrets_with_host_key(work, configuration, built.script)
@@ -414,6 +420,8 @@ async def _adapt_to_hardware(
         if inventory.is_ssh_only(work.node) and not is_checked:
             await check_reachable(work, running_installer_host(work), configuration, has_trial=False)
         built = await build_for_install(NixRunner.of(work), configuration) if changed else prepared.built
+        if not work.history.was_started_earlier("disko"):  # last, because an agent may end during a hold or a build
+            await check_openssh_login(work, running_installer_host(work))
         return dataclasses.replace(prepared, configuration=configuration, built=built)
 
     return await work.run_read_step("check-hardware", fit)

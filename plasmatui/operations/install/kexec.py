@@ -1,13 +1,12 @@
 """Starts the installer from a running Linux by kexec, for machines without BMC or network boot.
 
 The image of nix-community/nixos-images keeps the addresses, the authorized keys and the host keys in /etc/ssh
-(kexec-run.sh). So the installer can be verified with the running system's host key.
+(kexec-run.sh). So the installer can be verified with a host key of the running system (`kexec_trust`).
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -24,8 +23,10 @@ from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, InstallPhase, InstallS
 from plasmatui.nix.output_lines import OutputLineSplitter, display_line
 from plasmatui.operations.install.closures import pinned_ssh_environment
 from plasmatui.operations.install.disk_checks import disks_from_running_system, read_disks
+from plasmatui.operations.install.kexec_trust import check_trust_survives_kexec
 from plasmatui.operations.install.lockout_check import CurrentConnection, check_reachable, kexec_notes, read_connection
 from plasmatui.operations.install.nixos_anywhere import STALL_TIMEOUT
+from plasmatui.operations.install.openssh_login import check_openssh_login
 from plasmatui.operations.install.system_build import InstallTools
 from plasmatui.operations.runner.errors import NodeFailedError, error_from_nix_failure, message_with_remedy
 from plasmatui.operations.runner.local_jobs import StepJob
@@ -34,9 +35,6 @@ from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import running_installer_host, system_host
 from plasmatui.operations.runner.system_fact_queries import read_system_facts
 from plasmatui.remote.retrying import run_with_retries
-
-if TYPE_CHECKING:
-    from plasmatui.remote.host import Host
 
 COMMAND_TIMEOUT = 60.0
 KEXEC_TIMEOUT = 1800.0
@@ -62,7 +60,7 @@ def kexec_steps(node: str) -> tuple[Step, ...]:
     return (
         Step(
             "check-running",
-            "Check that the new system would be reachable, and that the installer would keep the host key",
+            "Check that the new system would be reachable, and that the login would work in the installer",
             f"ssh {node} ip -json address; cat /etc/ssh/ssh_host_TYPE_key.pub",
             COMMAND_TIMEOUT,
             phase=StepPhase.BOOT,
@@ -91,7 +89,7 @@ async def with_running_system(plan: NodePlan, site: SiteAccess, seen: dict[str, 
     try:
         running = await read_system_facts(plan.node, site)
         host = site.hosts().system(plan.node)
-        await _read_checked_host_key(host)
+        await check_trust_survives_kexec(host)
         connection = await read_connection(plan.node, host, site)
         all_disks = await read_disks(plan.node, host) if site.inventory().is_ssh_only(plan.node) else ()
         seen[plan.node] = RunningSystem(connection, all_disks)
@@ -106,24 +104,6 @@ async def with_running_system(plan: NodePlan, site: SiteAccess, seen: dict[str, 
     return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, note, *kexec_notes(connection)))
 
 
-async def _read_checked_host_key(host: Host) -> str:
-    """Return the SSH host key of a running system, after checking that it is stored in /etc/ssh.
-
-    The kexec installer copies it from there.
-
-    Raises:
-        NodeFailedError: "kexec-failed": the installer would not get it. CommandError: no login, or no root.
-    """
-    await host.run(("true",), timeout=COMMAND_TIMEOUT, sudo=True)
-    kind = host.host_key.removeprefix("ssh-").partition(" ")[0].partition("-")[0]
-    file = f"/etc/ssh/ssh_host_{kind}_key"
-    ran = await host.run(("cat", f"{file}.pub"), timeout=COMMAND_TIMEOUT, sudo=False)
-    if host.host_key not in ran.out.decode(errors="replace"):
-        text = f"its host key is not in {file} and {file}.pub, so the installer could not be verified"
-        raise NodeFailedError("kexec-failed", f"{host.node}: {text}", remedy="Copy the key there.")
-    return host.host_key
-
-
 async def start_installer(
     work: NodeWork, tools: InstallTools, built: BuildResult, configuration: Configuration
 ) -> None:
@@ -131,9 +111,10 @@ async def start_installer(
 
     async def check_running() -> str:
         await check_reachable(work, system_host(work), configuration, has_trial=True)
-        return await _read_checked_host_key(system_host(work))
+        await check_openssh_login(work, system_host(work))
+        return await check_trust_survives_kexec(system_host(work))
 
-    await work.run_cached_read_step("check-running", check_running, str)
+    host_key = await work.run_cached_read_step("check-running", check_running, str)
     lines = OutputLineSplitter()
 
     def listen(data: bytes) -> None:
@@ -144,15 +125,17 @@ async def start_installer(
     run = StepJob(work, "kexec", listen, stall_timeout=STALL_TIMEOUT, left_behind=_STATE_IF_INTERRUPTED)
     await work.run_change_step(
         "kexec",
-        lambda: _run_kexec(work, run, tools, built),
+        lambda: _run_kexec(work, run, tools, built, host_key),
         took_effect=lambda: _did_earlier_kexec_succeed(work, run),
         stop=run.stop,
     )
 
 
-async def _run_kexec(work: NodeWork, job: StepJob, tools: InstallTools, built: BuildResult) -> None:
+async def _run_kexec(work: NodeWork, job: StepJob, tools: InstallTools, built: BuildResult, host_key: str) -> None:
+    from plasmatui.remote.ssh_wrapper import LaterSshd
+
     host, settings = system_host(work), work.site.inventory().install
-    env = await pinned_ssh_environment(work, host, later_port=settings.kexec_port)
+    env = await pinned_ssh_environment(work, host, LaterSshd(settings.kexec_port, host_key))
     target = host.target
     installation = InstallSettings(
         tools.nixos_anywhere, tools.features, target.address, built.script, built.toplevel, user=target.user,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
@@ -296,7 +295,6 @@ class NixosAnywhereRunner:
             self.built.toplevel,
             mount,
             port=host.target.port,
-            key=_expand_user_path(host.target.key),
             keys=self.secrets.keys,
             substitute=substitute,
             json_log=str(self._copy_monitor.log_path)
@@ -346,7 +344,3 @@ def _find_failure(code: int | None, output: bytes, phase: InstallPhase) -> tuple
         return stage, explain_failure(code, output, stage)
     ignored = find_ignored_boot_loader_failure(last_clean_lines(output)) if phase is InstallPhase.INSTALL else None
     return None if ignored is None else (Stage.BOOTLOADER, ignored)
-
-
-def _expand_user_path(key: str) -> str:
-    return str(Path(os.path.expanduser(key))) if key else ""

@@ -24,7 +24,7 @@ from plasmatui.sim.tools.copying import copy_builds
 from plasmatui.sim.tools.evaluate import known_node, parse, to_build
 from plasmatui.sim.tools.nixlog import NixLog
 from plasmatui.sim.tools.site import Site, ToolError, complain, say
-from plasmatui.sim.tools.sshclient import Login, answers, log_in, remote
+from plasmatui.sim.tools.sshclient import Login, answers, log_in, read_key_file, remote
 
 _SCRIPTS = {"disko": "diskoScript", "format": "formatScript", "mount": "mountScript"}
 _COPY_ID_RETRY, _GONE_RETRY, _BACK_RETRY = 3.0, 1.0, 5.0
@@ -162,6 +162,8 @@ class _Run:
     # The node
 
     async def _upload_keys(self) -> None:
+        if self._arguments.key:  # it runs `ssh-keygen -y` on a copy of the file, which asks no agent
+            read_key_file(self._arguments.key)
         say("### Uploading install SSH keys ###")
         key = f"{self._arguments.key or '/tmp/tmp.Wc1dYbGVzE/nixos-anywhere'}.pub"  # noqa: S108 - only shown
         while True:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import re
 import shlex
 import shutil
@@ -103,25 +104,63 @@ def front_arguments(path: str | None = None) -> list[str]:
     return [word for word in words if word != "$@"] if "UserKnownHostsFile" in line else []
 
 
+def read_key_file(file: str) -> asyncssh.SSHKey:
+    """Read a private key as OpenSSH does when nobody can type a passphrase (authfile.c and sshkey.c).
+
+    Raises:
+        ToolError: OpenSSH cannot use the file; the text is its own.
+    """
+    try:
+        mode, data = os.stat(file).st_mode & 0o777, Path(file).read_bytes()
+    except OSError as error:
+        raise ToolError(f"no such identity: {file}: {error.strerror}\r", LOST) from None
+    if mode & 0o077:
+        raise ToolError(
+            f"Permissions 0{mode:o} for '{file}' are too open.\r\n{_unloadable(file, 'bad permissions')}", LOST
+        )
+    if b"BEGIN OPENSSH PRIVATE KEY-----\r" in data:
+        raise ToolError(_unloadable(file, "error in libcrypto"), LOST)
+    try:
+        return asyncssh.import_private_key(data)
+    except ValueError as error:
+        is_locked = "passphrase" in str(error).lower()
+        why = "incorrect passphrase supplied to decrypt private key" if is_locked else "invalid format"
+        raise ToolError(_unloadable(file, why), LOST) from None
+
+
+def _unloadable(file: str, why: str) -> str:
+    return f'Load key "{file}": {why}\r'
+
+
+def _agent_socket(login: Login) -> str | None:
+    path = login.options.get("identityagent") or os.environ.get("SSH_AUTH_SOCK", "none")
+    return None if path == "none" else path
+
+
 async def log_in(login: Login, *, quiet: bool = False) -> asyncssh.SSHClientConnection:
     """Open a connection.
 
     Raises:
         ToolError: it failed; text and exit code are ssh's.
     """
+    keys, key_problem = [], ""
+    try:
+        keys = [read_key_file(login.key)] if login.key else []
+    except ToolError as error:  # ssh goes on with the agent's keys
+        key_problem = f"{error}\n"
     try:
         known = asyncssh.read_known_hosts(login.known_hosts) if login.strict and login.known_hosts else None
         if login.strict and known is None:
             raise ToolError("Host key verification failed.\r", LOST)
         connection = await asyncio.wait_for(
             asyncssh.connect(
-                login.host, login.port, username=login.user, known_hosts=known, config=None, agent_path=None,
-                client_keys=[login.key] if login.key else [], preferred_auth="publickey",
+                login.host, login.port, username=login.user, known_hosts=known, config=None,
+                agent_path=None if keys else _agent_socket(login), client_keys=keys, preferred_auth="publickey",
             ),
             _CONNECT_LIMIT,
         )  # fmt: skip
     except (TimeoutError, OSError, asyncssh.Error, ValueError) as error:
-        raise ToolError(_explain(login, error), LOST) from None
+        raise ToolError(key_problem + _explain(login, error), LOST) from None
     if not login.strict and not quiet:
         complain(f"Warning: Permanently added '{login.place}' (ED25519) to the list of known hosts.\r")
     return connection
@@ -144,8 +183,7 @@ def _explain(login: Login, error: Exception) -> str:
     if isinstance(error, OSError) and not isinstance(error, asyncssh.Error):
         why = {111: "Connection refused", 113: "No route to host", 101: "Network is unreachable"}
         if isinstance(error, FileNotFoundError):
-            missing = f"Warning: Identity file {login.key} not accessible: No such file or directory."
-            return f"{missing}\n{place}: Permission denied (publickey).\r"
+            return f"{place}: Permission denied (publickey).\r"
         return f"ssh: connect to host {login.host} port {login.port}: {why.get(error.errno or 0, error.strerror)}\r"
     return f"Connection closed by {login.host} port {login.port}\r"
 

@@ -68,11 +68,11 @@ def test_mounting_never_uses_the_script_that_wipes() -> None:
 
 def test_everything_that_can_be_set() -> None:
     given = msgspec.structs.replace(
-        INSTALLATION, port=2222, key="/k", substitute=False, json_log="/j", user="admin",
+        INSTALLATION, port=2222, substitute=False, json_log="/j", user="admin",
         features=msgspec.structs.replace(INSTALLATION.features, target_host=False, build_on=False),
     )  # fmt: skip
     assert phase_argv(given, InstallPhase.INSTALL, "/extra")[4:] == (
-        *("--phases", "install", "-i", "/k", "--ssh-port", "2222", "--no-substitute-on-destination"),
+        *("--phases", "install", "--ssh-port", "2222", "--no-substitute-on-destination"),
         *("--option", "json-log-path", "/j", "--extra-files", "/extra", "admin@10.0.100.50"),
     )
     assert "--post-kexec-ssh-port" in phase_argv(given, InstallPhase.KEXEC)

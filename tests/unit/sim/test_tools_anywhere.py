@@ -88,14 +88,14 @@ async def test_an_installation_by_phases_as_the_product_calls_it(rack: Rack, mac
     assert features == SupportedOptions(phases=True, target_host=True, build_on=True, no_substitute=True)
     sshd = rack.nodes["node02"].sshd
     installation = InstallSettings(
-        "nixos-anywhere", features, sshd.address, built.script, built.toplevel, key=inventory.ssh.key, port=sshd.port,
+        "nixos-anywhere", features, sshd.address, built.script, built.toplevel, port=sshd.port,
         json_log=str(tmp_path / "log.json"),
     )  # fmt: skip
     tree = extra_files.build_extra_files_tree(extra_files.inspect_secrets("node02", inventory), tmp_path)
     assert tree is not None
     reached = []
     for phase, files in ((InstallPhase.DISKO, ""), (InstallPhase.INSTALL, str(tree.path)), (InstallPhase.REBOOT, "")):
-        done = await run(rack, *phase_argv(installation, phase, files))
+        done = await run(rack, *phase_argv(installation, phase, files), "-i", inventory.ssh.key)
         assert (done.code, done.marks[-1]) == (0, "Done!"), done.err
         reached.append(followed(done).state.stage)
     assert reached == [Stage.DISKO, Stage.BOOTLOADER, Stage.REBOOT]

@@ -6,7 +6,7 @@ import re
 import time
 
 from plasmatui.sim.host.commands.arguments import Options, UsageError
-from plasmatui.sim.host.host_keys import fingerprint_line
+from plasmatui.sim.host.host_keys import fingerprint_line, public_key
 from plasmatui.sim.host.shell import Call, Command
 from plasmatui.sim.host.usage import cpu_count, memory_bytes
 from plasmatui.sim.machine.identity import PROVISIONING
@@ -103,13 +103,14 @@ async def _sleep(call: Call) -> int:
 
 
 async def _ssh_keygen(call: Call) -> int:
-    """`ssh-keygen -lf FILE`, for a private key or its `.pub`."""
+    """`ssh-keygen -lf FILE`, for a private key or its `.pub`, and `ssh-keygen -yf FILE`."""
     options = Options(call.arguments, ("f", "E", "t"))
     path = options.get("f").removesuffix(".pub")
     if path.startswith("/etc/ssh/"):
         call.host.host_key()
     try:
-        call.say(fingerprint_line(call.files.read(path), f"root@{call.host.hostname}"))
+        describe = public_key if "y" in options else fingerprint_line
+        call.say(describe(call.files.read(path), f"root@{call.host.hostname}"))
     except ValueError:
         return call.fail(f"{path} is not a key file.", 255)
     return 0
