@@ -15,7 +15,7 @@ from plasmatui.nix import configured_nics as nix_networks
 from plasmatui.nix import evaluate_and_build, key_paths, shadowed_networks, ssh_lockout_prediction
 from plasmatui.nix.configured_nics import ConfiguredNetworks
 from plasmatui.nix.disks import layout, zfs_import_check
-from plasmatui.nix.disks.disk_script import asks_for_input, key_files_in
+from plasmatui.nix.disks.disk_script import asks_for_input, encrypts, key_files_in
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.evaluation import options_nix_function
 from plasmatui.nix.flake import JSON_LOG_ARGUMENTS, ConfigurationLocation, eval_apply_argv
@@ -128,7 +128,7 @@ class Configuration(msgspec.Struct, frozen=True):
     @property
     def encrypts_disks(self) -> bool:
         """Whether the layout encrypts a disk, with LUKS or with a file system's own key."""
-        return self.layout.has_luks or bool(self.disk_key_files())
+        return self.layout.has_luks or encrypts(self.script) or bool(self.disk_key_files())
 
     @property
     def key_locations(self) -> key_paths.KeyLocations:

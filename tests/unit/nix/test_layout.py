@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 import plasmatui.flake
-from plasmatui.nix.disks.disk_script import asks_for_input, key_files_in
+from plasmatui.nix.disks.disk_script import asks_for_input, encrypts, key_files_in
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.disks.layout_fit import why_layout_does_not_fit
 from plasmatui.nix.flake import ConfigurationLocation
@@ -89,6 +89,49 @@ def test_nothing_is_said_where_nobody_can_tell(lvs: dict[str, Any], why: str) ->
 )
 def test_keys_that_somebody_must_bring(line: str, key: bool) -> None:
     assert key_files_in(f"set -eux\n{line} \\\n  --more\n") == (("/tmp/disk.key",) if key else ())
+
+
+ZPOOL = 'zpool create -f "tank" \\\n  -R /mnt \\\n  -O encryption=aes-256-gcm -O keyformat=passphrase'
+
+
+@pytest.mark.parametrize(
+    ("script", "asks"),
+    [
+        (ZPOOL, True),
+        (f"{ZPOOL}\nzfs create -o keylocation=file:///tmp/k -o keyformat=raw -o encryption=on tank/a", True),
+        (f"{ZPOOL} || zfs set keylocation=file:///tmp/k tank", True),
+        ("zfs create -up \"tank/a\" \\\n -o encryption='on' -o keyformat='passphrase'", True),
+        ("zfs create tank/v -o keyformat=hex -V 1G", True),
+        ('cryptsetup -q luksFormat "/dev/sda2" --type luks2 --header /tmp/header \\\n \\\n', True),
+        ('bcachefs format \\\n "$@" --encrypted', True),
+        (f"{ZPOOL} \\\n -O keylocation=file:///tmp/k\nzfs set keylocation=prompt tank", False),
+        (f"{ZPOOL} -O keylocation='https://keys.example/tank'", False),
+        (f"cat /tmp/k | {ZPOOL}", False),
+        (f"{ZPOOL} </tmp/k", False),
+        ('cryptsetup -q luksFormat "/dev/sda2" --key-file <(set +x; echo -n "$(cat /tmp/k)"; set -x)', False),
+        ("cryptsetup -d /tmp/k luksFormat /dev/sda2", False),
+        ('cryptsetup luksFormat "$device" /tmp/k', False),
+        ('bcachefs format "$@" --encrypted < "/tmp/k"', False),
+        ("bcachefs format /dev/sda --encrypted --no_passphrase", False),
+    ],
+)
+def test_each_command_that_encrypts_needs_a_source_for_its_key(script: str, *, asks: bool) -> None:
+    assert (encrypts(script), asks_for_input(script)) == (True, asks)
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "zfs create -o encryption=off tank/a",
+        "zfs create -o encryption=off -o keyformat=none tank/a",
+        "zfs create -o encryption=aes-128-gcm tank/inherits",
+        "# zpool create -O keyformat=passphrase tank",
+        "declare -A options=(['keyformat']='passphrase')",
+        "bcachefs format /dev/sda",
+    ],
+)
+def test_command_without_a_key_of_its_own_asks_for_none(script: str) -> None:
+    assert not asks_for_input(script)
 
 
 def test_nobody_can_type_a_passphrase() -> None:
