@@ -96,12 +96,14 @@ def test_key_that_openssh_cannot_use_fails_before_the_wipe_and_a_retry_installs(
     assert site.cli("ops", "retry", str(record.number), "--confirm", BARE).code == 0
 
 
-@pytest.mark.parametrize("is_accepted", [True, False])
-def test_new_system_must_accept_the_key_of_the_node_itself(site, is_accepted):
+@pytest.mark.parametrize(("is_accepted", "passphrase"), [(True, None), (False, None), (True, "a"), (False, "a")])
+def test_new_system_must_accept_the_key_of_the_node_itself(site, is_accepted, passphrase):
     own = key_file(site).with_name("own")
     key = asyncssh.read_private_key(key_file(site)) if is_accepted else asyncssh.generate_private_key("ssh-ed25519")
-    key.write_private_key(own)
-    address = site.rack.rack.nodes[BARE].sshd.address
+    key.write_private_key(own, "pkcs8-pem", passphrase)
+    key.write_public_key(f"{own}.pub")
+    own.chmod(0o600)
+    address = machine(site, BARE).identity.production
     site.inventory.write_text(
         site.inventory.read_text().replace(f"address: {address}}}", f"address: {address}, key: {own}}}")
     )

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from plasmatui.base.files import write_atomic
 from plasmatui.certs.authorized_keys import has_key, with_key, without_key
-from plasmatui.certs.sshkeys import KeyFileError, public_key_line
+from plasmatui.certs.sshkeys import public_key_or_empty
 from plasmatui.flake.regeneration import generated_flake_directory, uses_generated_flake
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import SshEntry
@@ -94,14 +94,11 @@ def _image_renewal_commands(inventory: Inventory, node: str) -> str:
 def _public_key(given: str) -> str:
     """Return the public key of the private key file `given`.
 
-    Return "" if the key comes from an agent, logs in with an SSH certificate, or cannot be read.
+    Return "" if there is no file, if it logs in with an SSH certificate, or if it cannot be read.
     """
     if not given or Path(os.path.expanduser(f"{given}-cert.pub")).exists():
         return ""
-    try:
-        return public_key_line(given)
-    except KeyFileError:
-        return ""
+    return public_key_or_empty(given)
 
 
 def _keys_file(inventory: Inventory) -> str:
