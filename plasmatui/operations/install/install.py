@@ -50,6 +50,7 @@ from plasmatui.operations.install.hardware import (
 from plasmatui.operations.install.installer_programs import check_programs, kexec_warnings, missing_programs
 from plasmatui.operations.install.kexec import RunningSystem, kexec_steps, start_installer, with_running_system
 from plasmatui.operations.install.lockout_check import check_reachable, lockout_notes
+from plasmatui.operations.install.mac_check import hold_if_no_mac_matches
 from plasmatui.operations.install.new_system_check import verify_system_steps, wait_for_new_system
 from plasmatui.operations.install.nix_calls import BUILD_TIMEOUT, NixProgressLine, NixRunner
 from plasmatui.operations.install.nixos_anywhere import NixosAnywhereRunner, has_left_installer, nixos_anywhere_steps
@@ -395,9 +396,10 @@ async def _adapt_to_hardware(
         return prepared
 
     async def fit() -> PreparedInstall:
-        inventory = work.site.inventory()
-        seen = await read_hardware(work.node, running_installer_host(work), inventory)
-        work.log(hardware_note(seen, _kernel_names(disks), inventory.nodes[work.node].macs))
+        seen = await read_hardware(work.node, running_installer_host(work), work.site.inventory())
+        work.log(hardware_note(seen, _kernel_names(disks), work.site.inventory().nodes[work.node].macs))
+        if not work.history.was_started_earlier("disko"):
+            await hold_if_no_mac_matches(work, seen.hardware)
         written = await write_hardware_file(work, seen)
         _, generated = await regenerate_flake(work.site, wiping=[work.node])
         if generated:
@@ -417,7 +419,7 @@ async def _adapt_to_hardware(
             ):
                 work.log(f"Warning: {warning}")
         is_checked = work.is_planned("check-running") or work.history.was_started_earlier("disko")
-        if inventory.is_ssh_only(work.node) and not is_checked:
+        if work.site.inventory().is_ssh_only(work.node) and not is_checked:
             await check_reachable(work, running_installer_host(work), configuration, has_trial=False)
         built = await build_for_install(NixRunner.of(work), configuration) if changed else prepared.built
         if not work.history.was_started_earlier("disko"):  # last, because an agent may end during a hold or a build

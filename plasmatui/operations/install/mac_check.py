@@ -1,0 +1,65 @@
+"""Holds an installation before the wipe if the machine has none of its node's MAC addresses.
+
+A system that is built for those addresses would come up without a network. The usual cause is a new mainboard.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from plasmatui.inventory.text.splice import EditError
+from plasmatui.model.binding import EntryPart
+from plasmatui.nix.hardware import Hardware
+from plasmatui.operations.install.hardware import INSTALL_ANYWAY_ANSWER
+from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+
+USE_MAC_ANSWER: Final = "use"
+
+
+async def hold_if_no_mac_matches(work: NodeWork, hardware: Hardware) -> None:
+    """Ask the operator if the NICs were read and none is in the inventory, and offer to write the machine's address.
+
+    Raises:
+        NodeCancelledError: the answer was stop. NodeFailedError: "inventory": it cannot be changed.
+    """
+    inventory = work.site.inventory()
+    listed = inventory.nodes[work.node].macs
+    present = [card.mac for card in hardware.cards if card.mac]
+    if not listed or not present or not set(listed).isdisjoint(present):
+        return
+    # `interfaces` name their NICs themselves, and only a person knows which one takes whose place.
+    offered = "" if any(each.macs for each in inventory.interfaces.get(work.node, ())) else _login_mac(hardware)
+    answers = {USE_MAC_ANSWER: f"write {offered} into the inventory, wipe the disks and install"} if offered else {}
+    answers[INSTALL_ANYWAY_ANSWER] = "keep the inventory, wipe the disks and install anyway"
+    answer = await work.ask_operator(
+        f"{work.node}: the inventory has the MAC address {', '.join(listed)}, but the machine has "
+        f"{', '.join(present)}. It may be another machine, and its new system may have no network. Nothing was wiped",
+        {**answers, **STOP_CHOICE},
+        destroying=tuple(answers),
+    )
+    if answer == ANSWER_STOP:
+        raise NodeCancelledError("nothing was wiped, because the answer was stop")
+    if answer == USE_MAC_ANSWER:
+        await _write_mac(work, offered)
+        work.audit("write the machine's MAC", before=", ".join(listed), after=offered)
+
+
+def _login_mac(hardware: Hardware) -> str:
+    """Return the address of the NIC through which the installer is reached, or "" if that is unknown."""
+    login = [card for card in hardware.cards if card.name == hardware.login]
+    candidates = login or [card for card in hardware.cards if card.link]
+    return candidates[0].mac if len(candidates) == 1 else ""
+
+
+async def _write_mac(work: NodeWork, mac: str) -> None:
+    try:
+        async with work.machine.editing_entry(EntryPart.NETWORK):
+            with work.defer_cancel():  # or the file would be written, and not read again
+                await work.site.edit_inventory(
+                    lambda editor: editor.set_field(work.site.name_to_edit(work.node), "mac", mac)
+                )
+    except EditError as error:
+        remedy = f"Set its `mac` to {mac} by hand."
+        raise NodeFailedError("inventory", f"{work.node}: {error}", remedy=remedy) from error
+    work.log(f"written into the inventory: mac: {mac}")
