@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.base.proxies import proxy_hint
+from plasmatui.base.secret_arguments import mask_secret_arguments
 
 MAX_OUTPUT_BYTES: Final = 1 << 20
 """Bytes of each output that are kept, unless the caller names another limit."""
@@ -66,12 +67,13 @@ async def run_and_describe_failure(
     Only its exit is awaited: it may leave a child that delivers a message, and keeps the output open.
     `quote` joins our words and that line.
     """
+    name = mask_secret_arguments(argv[0], argv)  # a whole command line may have been given as the program
     try:
         transport, program = await asyncio.get_running_loop().subprocess_exec(
             _ExitWatcher, *argv, stderr=asyncio.subprocess.STDOUT, start_new_session=True
         )
     except OSError as error:
-        return f"{argv[0]} cannot be run: {error.strerror}"
+        return f"{name} cannot be run: {error.strerror}"
     try:
         pipe = transport.get_pipe_transport(0)
         assert isinstance(pipe, asyncio.WriteTransport)
@@ -79,7 +81,7 @@ async def run_and_describe_failure(
         pipe.close()
         await asyncio.wait_for(program.exited.wait(), timeout)
     except TimeoutError:
-        return f"{argv[0]} did not end within {timeout:g} s{proxy_hint()}"
+        return f"{name} did not end within {timeout:g} s{proxy_hint()}"
     finally:
         if not program.exited.is_set():
             await _stop_process_group(transport.get_pid(), program.exited.wait)
@@ -87,9 +89,9 @@ async def run_and_describe_failure(
             await asyncio.wait_for(program.output_closed.wait(), LAST_OUTPUT_TIMEOUT)
     if transport.get_returncode() == 0:
         return ""
-    last = program.output_tail.decode(errors="replace").strip().splitlines()[-1:]
+    last = mask_secret_arguments(program.output_tail.decode(errors="replace"), argv).strip().splitlines()[-1:]
     ended = f"ended with status {transport.get_returncode()}{proxy_hint()}"
-    return f"{argv[0]} {quote(f'{ended}: ', last[0]) if last else ended}"
+    return f"{name} {quote(f'{ended}: ', last[0]) if last else ended}"
 
 
 async def run(

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import re
 import threading
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -28,10 +28,34 @@ _MIN_BASE64_SECRET_BYTES: Final = 8
 """Minimum length of a secret that is also masked in base64."""
 
 _PLAIN_SECRET_RE: Final = re.compile(r"[a-z]{,15}|[A-Z]{,15}|[0-9]{,15}")
-"""Secrets that may be part of a name, path or number by chance. They are masked only where they stand alone."""
+"""Secrets that may be part of a name, path or number by chance."""
+
+_MIN_UNMISTAKABLE_CHARS: Final = 8
+"""A shorter plain secret is masked only where it stands alone."""
+
+_WORD_START_PATTERN: Final = (
+    r"(?:(?<![\w-])(?<!\w\.)"
+    r"|(?<=-[A-Za-z])(?<![\w-]-[A-Za-z])"  # an option, as in `'-Pword'`
+    r"|(?<=\\[nrt0])|(?<=\\[nrt]-[A-Za-z])|(?<=\\[0-7]{3})"
+    r"|(?<=%[0-9A-Fa-f]{2})|(?<=%20-[A-Za-z])|(?<=\\x[0-9A-Fa-f]{2})|(?<=\\u[0-9A-Fa-f]{4})"
+    r"|(?<=\[[0-9]m)|(?<=[\[;][0-9]{2}m))"  # a colour
+)
+"""Where a word begins, also behind an escape that ends in a letter or digit."""
+
+_ESCAPES: Final[tuple[Callable[[str], str], ...]] = (
+    lambda text: text.replace("'", "'\\''"),  # `sh -x`
+    lambda text: text.replace("'", "'\"'\"'"),  # shlex
+    lambda text: text.replace("'", "''"),  # YAML, SQL, PowerShell
+    lambda text: re.sub(r'[\\"$`]', r"\\\g<0>", text),  # a shell's double quotes
+    lambda text: re.sub(r"[ !\"$&'()*,;<>?\[\\\]^`{|}]", r"\\\g<0>", text),  # `printf %q`
+    lambda text: repr(text)[1:-1],
+    lambda text: repr(text + '"')[1:-2],  # as a part of a text that has both kinds of quotes
+    lambda text: ascii(text.encode(errors="surrogateescape"))[2:-1],
+)
+"""How shells and Python write a text between quotes."""
 
 _LOWER_CASE_WORD_RE: Final = re.compile(r"[a-z]{,15}")
-_SENTENCE_CONTEXT_RE: Final = re.compile(r"(?:^|(?:^|\s)[A-Za-z][\w']*[,;]? )$")
+_SENTENCE_CONTEXT_RE: Final = re.compile(r"(?:^|(?:^|\s)[A-Za-z][\w']*[,;]? )[a-z]*$")
 """What stands before a word of a sentence: nothing, or another word, but no option, key or quote."""
 
 _URL_SECRET_RE: Final = re.compile(
@@ -89,20 +113,40 @@ def encodings_of(secret: bytes) -> frozenset[bytes]:
     if len(secret) < MIN_SECRET_CHARS:
         return frozenset()
     import base64
-    import html
-    import json
-    from urllib.parse import quote
 
     text = secret.decode(errors="surrogateescape")
-    forms = {secret, secret.replace(b"'", b"'\\''"), secret.replace(b"'", b"'\"'\"'")}
-    forms |= {each.encode() for each in (quote(secret), quote(secret, safe=""), json.dumps(text)[1:-1])}
-    forms |= {json.dumps(text, ensure_ascii=False)[1:-1].encode(errors="surrogateescape"), base64.b64encode(secret)}
-    escaped = (html.escape(text), html.escape(text).replace("&#x27;", "&#39;"), html.escape(text, quote=False))
-    forms |= {each.encode(errors="surrogateescape") for each in escaped}  # a BMC's error page may quote it
+    escaped = {text}
+    if not (text.isascii() and text.isalnum()):
+        # Twice, since one program often quotes the message of another.
+        escaped = {twice for once in _escaped_forms(text) for twice in _escaped_forms(once)}
+    forms = {each.encode(errors="surrogateescape") for each in escaped} | {base64.b64encode(secret)}
     if len(secret) >= _MIN_BASE64_SECRET_BYTES:
         # Its base64 depends on how many bytes precede it. Only groups of three bytes that lie within it are certain.
         forms |= {base64.b64encode(secret[skip : len(secret) - (len(secret) - skip) % 3]) for skip in range(3)}
     return frozenset(forms)
+
+
+def _escaped_forms(text: str) -> set[str]:
+    """Return a text as it is, and with each kind of escapes."""
+    import html
+    import json
+    from urllib.parse import quote, quote_plus
+
+    data, in_json = text.encode(errors="surrogateescape"), json.dumps(text, ensure_ascii=False)[1:-1]
+    in_urls = (quote(data), quote(data, safe=""), quote_plus(data))
+    return {
+        text,
+        *(escape(text) for escape in _ESCAPES),
+        *in_urls,
+        *(re.sub("%..", lambda found: found[0].lower(), each) for each in in_urls),
+        in_json,
+        json.dumps(text)[1:-1],
+        in_json.replace("/", "\\/"),  # PHP
+        re.sub("[&<>]", lambda found: f"\\u{ord(found[0]):04x}", in_json),  # Go
+        html.escape(text),  # a BMC's error page may quote it
+        html.escape(text).replace("&#x27;", "&#39;"),
+        html.escape(text, quote=False),
+    }
 
 
 def exempt_from_masking(names: Iterable[str]) -> None:
@@ -127,6 +171,15 @@ def mask_secrets(text: str, *, is_own_message: bool = False) -> str:
     text = _mask_known_secrets(text, is_own_message=is_own_message)
     if "?" in text or ("@" in text and "://" in text):
         text = _URL_SECRET_RE.sub(_mask_url_secret, text)
+    return text
+
+
+def mask_given_secrets(text: str, secrets: Iterable[str]) -> str:
+    """Return `text` without these secrets, which stay unmasked in other texts."""
+    forms = {form for each in secrets for form in encodings_of(each.encode(errors="surrogateescape"))}
+    for form in sorted((each.decode(errors="surrogateescape") for each in forms), key=len, reverse=True):
+        if form in text:
+            text = re.sub(_masking_pattern(form), MASK_TEXT, text)
     return text
 
 
@@ -161,13 +214,18 @@ def _mask_unless_in_sentence(found: re.Match[str]) -> str:
 
 
 def _masking_pattern(form: str) -> str:
-    """Return the regular expression that finds one encoding of a secret in a text.
-
-    A plain word is matched only as a whole word, or after an option, as in `-Pword`.
-    """
+    """Return the regular expression that finds one encoding of a secret in a text."""
     if not _PLAIN_SECRET_RE.fullmatch(form):
         return re.escape(form)
-    return rf"(?:(?<=\s-[A-Za-z])|(?<![\w-])(?<!\w\.)){form}(?![\w-]|\.\w)"
+    if len(form) < _MIN_UNMISTAKABLE_CHARS or form in _registry.exempt_names:
+        return _whole_word_pattern(form)
+    if form.isdigit():  # not inside a longer number
+        return rf"(?:(?<!\d)|{_WORD_START_PATTERN}){form}(?!\d)"
+    return form
+
+
+def _whole_word_pattern(word: str) -> str:
+    return rf"{_WORD_START_PATTERN}{word}(?![\w-]|\.\w)"
 
 
 def _current_index() -> _MaskIndex:

@@ -11,6 +11,7 @@ from typing import Final
 
 from plasmatui.base import process
 from plasmatui.base.proxies import environment_without_proxy
+from plasmatui.base.secret_arguments import mask_secret_arguments
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller
 from plasmatui.bmc.emulated_power_cycle import switch_off_and_on
 from plasmatui.inventory.machines import PowerCommands
@@ -57,9 +58,8 @@ class ProgramPowerController:
         found = parse_power_state(self._commands, code, output)
         if found is Power.UNKNOWN:
             program = private.program_name(self._commands.status)
-            raise self._error(
-                "rejected", f"{program} does not report the power: {_describe_exit(code, output)}; see is_on and is_off"
-            )
+            ended = _describe_exit(self._commands.status, code, output)
+            raise self._error("rejected", f"{program} does not report the power: {ended}; see is_on and is_off")
         return found
 
     async def request_power_action(self, action: PowerAction) -> str:
@@ -165,7 +165,9 @@ class ProgramPowerController:
     async def _run_checked(self, command: tuple[str, ...]) -> None:
         code, output = await self._run(command)
         if code:
-            raise self._error("rejected", f"{private.program_name(command)} failed: {_describe_exit(code, output)}")
+            raise self._error(
+                "rejected", f"{private.program_name(command)} failed: {_describe_exit(command, code, output)}"
+            )
 
     async def _run(self, command: tuple[str, ...]) -> tuple[int, str]:
         """Run a program. Return its exit code and output."""
@@ -222,8 +224,8 @@ def _fill_in_boot_device(command: tuple[str, ...], boot: BootDevice) -> tuple[st
     return tuple(word.replace("{device}", boot.device) for word in command)
 
 
-def _describe_exit(code: int, output: str) -> str:
+def _describe_exit(command: tuple[str, ...], code: int, output: str) -> str:
     lines = [line for line in output.splitlines() if line.strip()]
     if not lines:
         return f"code {code}, without any output"
-    return private.quote_private_text(f"code {code}, ", clean_line(lines[-1], 200))
+    return private.quote_private_text(f"code {code}, ", clean_line(mask_secret_arguments(lines[-1], command), 200))

@@ -11,7 +11,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import TypeVar
 
-from plasmatui.base import sent_commands
 from plasmatui.bmc import retries
 from plasmatui.bmc.controller import BmcError, Console
 from plasmatui.bmc.fleet_member import LOGIN_REFUSED_ERRORS, Clock, FleetMember
@@ -20,6 +19,7 @@ from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
 from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
+from plasmatui.trace import sent_commands
 
 T = TypeVar("T")
 

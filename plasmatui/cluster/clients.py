@@ -23,7 +23,6 @@ from typing import Final
 import httpx
 import msgspec
 
-from plasmatui.base import sent_commands
 from plasmatui.base.http_transport import ReusingTransport
 from plasmatui.base.routing import is_loopback
 from plasmatui.cluster.connect_limiter import ConnectLimiter
@@ -36,7 +35,7 @@ from plasmatui.cluster.tls_contexts import TlsConfigError, TlsContextCache, modi
 from plasmatui.cluster.untrusted_json import Json, as_object, clean_json, text_field
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.secrets import SecretError
-from plasmatui.trace import request_records, unexpected_answers
+from plasmatui.trace import request_records, sent_commands, unexpected_answers
 
 MAX_BODY_BYTES: Final = 64 * 1024
 MAX_LIST_BODY_BYTES: Final = 4 * 1024 * 1024

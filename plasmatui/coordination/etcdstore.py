@@ -35,6 +35,7 @@ from plasmatui.coordination.etcdsession import LEASE_SECONDS, MAX_WRITE_ATTEMPTS
 from plasmatui.coordination.facts import FactListener
 from plasmatui.model.answers import EngineInfo
 from plasmatui.model.operation import OperationRecord
+from plasmatui.trace.private import withhold_arguments
 
 POLL_INTERVAL: Final = 2.0
 """Seconds between two reads of what the others do."""
@@ -207,7 +208,7 @@ class EtcdCoordinator:
 
     def _make_holder(self, operation_number: int) -> ReservationHolder:
         record = self._record_by_operation.get(operation_number)
-        user, command = (record.by, record.cli) if record is not None else ("?", "?")
+        user, command = (record.by, withhold_arguments(record.cli)) if record is not None else ("?", "?")
         return ReservationHolder(self._session.id, self._session.host, user, operation_number, command, time.time())
 
     async def confirm_reservation(self, node: str, operation_number: int, *, destroys_data: bool) -> str:

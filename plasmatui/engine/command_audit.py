@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from plasmatui.base.secret_masking import mask_secrets
+from plasmatui.engine.server.admin_only_text import audit_prefix_of
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import MAX_AUDIT_CHARS, Store
 
@@ -30,7 +31,7 @@ class CommandAudit:
         self._store = store
         self._client = session.id
         self._node = node
-        self._audit_text = f"ssh {node} {as_one_line(command)}"
+        self._audit_text = audit_prefix_of(node) + as_one_line(command)
 
     def record_start(self, remark: str) -> None:
         self._write(f"ordered {remark}".rstrip())
@@ -43,4 +44,6 @@ class CommandAudit:
         self._write(f"failed: {reason}")
 
     def _write(self, result: str) -> None:
-        self._store.audit(self._client.user, self._node, self._audit_text, result, origin=self._client.origin)
+        self._store.audit(
+            self._client.user, self._node, self._audit_text, result, origin=self._client.origin, keeps_arguments=True
+        )

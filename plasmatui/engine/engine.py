@@ -376,6 +376,7 @@ class Engine:
             lambda *who: self._description.make_welcome(*who),
             gatekeeper,
             on_clients_changed=self.on_clients_changed,
+            commands_known_since=lambda: self._recent_exchanges.user_commands_known_since,
         )
         self._shared_socket = MultiUserSocket(paths, self._server)
         self._idle_timer = IdleTimer(

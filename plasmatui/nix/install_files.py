@@ -9,6 +9,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.secret_arguments import mask_secret_arguments
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.nix.extra_files import MAX_FILES, MAX_TOTAL_BYTES, SecretsError
@@ -49,8 +50,8 @@ async def read_install_files(node: str, inventory: Inventory) -> FilesByPath:
             ran = await run_local((*_WITH_UMASK_ARGV, *argv), env, keep, cwd=directory)
         if ran.code != 0:
             ended, lines = f"ended with code {ran.code}", last_lines(bytes(messages))
-            ended = private.quote_private_text(f"{ended}: ", lines[-1]) if lines else ended
-            raise SecretsError((f"`install.files`: {clean_line(argv[0], 200)} {ended}",))
+            ended = private.quote_private_text(f"{ended}: ", mask_secret_arguments(lines[-1], argv)) if lines else ended
+            raise SecretsError((f"`install.files`: {clean_line(private.withhold_arguments(argv[0]), 200)} {ended}",))
         return await asyncio.to_thread(_read_tree, directory, None)
     except CommandError as error:
         raise SecretsError((f"`install.files`: {error.message}",)) from error

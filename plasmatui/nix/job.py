@@ -25,12 +25,12 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.base import sent_commands
 from plasmatui.base.pidfd import open_pidfd
 from plasmatui.decoding import prepare_decoding
 from plasmatui.model.command import CommandError
 from plasmatui.nix.jobscope import systemd_scope_prefixes
 from plasmatui.nix.jobstarter import ForkServerGoneError, JobKeeperForkServer
+from plasmatui.trace import sent_commands
 
 JOB_INFO_FILE: Final = "job.json"
 LOG_FILE: Final = "log"

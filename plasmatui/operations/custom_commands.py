@@ -8,6 +8,7 @@ import msgspec
 
 from plasmatui.base import process
 from plasmatui.base.proxies import proxy_hint
+from plasmatui.base.secret_arguments import mask_secret_arguments
 from plasmatui.inventory import placeholders
 from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.operation import NodePlan, Order
@@ -134,7 +135,7 @@ class CustomCommandJob:
         self._job = StepJob(
             work,
             id_,
-            lambda data: _show_output(work, self._lines.feed(data)),
+            lambda data: self._show_output(self._lines.feed(data)),
             stall_timeout=0.0,
             left_behind="the changes that the command has made remain",
         )
@@ -156,22 +157,20 @@ class CustomCommandJob:
         self._job.stop()
 
     def _raise_if_failed(self, code: int | None) -> None:
-        _show_output(self._work, self._lines.finish())
+        self._show_output(self._lines.finish())
         if code != 0:
-            last = _last_output_lines(self._job.tail())
+            last = _last_output_lines(mask_secret_arguments(self._job.tail().decode(errors="replace"), self._argv))
             ended = f"exited with status {code}" if code is not None else "exited with an unknown status"
             ended += proxy_hint()
-            text = (
-                f"{self._work.node}: "
-                f"{self._argv[0]} {private.quote_private_text(f'{ended}: ', last[-1]) if last else ended}"
-            )
+            ended = private.quote_private_text(f"{ended}: ", last[-1]) if last else ended
+            text = f"{self._work.node}: {private.withhold_arguments(self._argv[0])} {ended}"
             raise NodeFailedError(self._error_id, text, last)
 
-
-def _show_output(work: NodeWork, lines: list[bytes]) -> None:
-    if lines:
-        work.log("\n".join(display_line(line, LINE_LIMIT) for line in lines))
-        work.show_progress(display_line(lines[-1], LINE_LIMIT))
+    def _show_output(self, lines: list[bytes]) -> None:
+        shown = [mask_secret_arguments(display_line(line, LINE_LIMIT), self._argv) for line in lines]
+        if shown:
+            self._work.log("\n".join(shown))
+            self._work.show_progress(shown[-1])
 
 
 def _check_placeholders(work: NodeWork, label: str, own: OwnCommand) -> None:
@@ -213,7 +212,7 @@ async def try_command(work: NodeWork, own: OwnCommand) -> str:
     )
 
 
-def _last_output_lines(output: bytes) -> tuple[str, ...]:
+def _last_output_lines(output: str) -> tuple[str, ...]:
     """Return the last non-empty lines, cleaned."""
-    lines = (clean_line(line, 300).strip() for line in output.decode(errors="replace").splitlines())
+    lines = (clean_line(line, 300).strip() for line in output.splitlines())
     return tuple(line for line in lines if line)[-5:]

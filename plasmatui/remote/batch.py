@@ -8,7 +8,6 @@ import shlex
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from plasmatui.base import sent_commands
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
 from plasmatui.remote.inconclusive_results import (
     NoAnswerError,
@@ -19,7 +18,7 @@ from plasmatui.remote.inconclusive_results import (
 from plasmatui.remote.login_shell import CommandNotRunError
 from plasmatui.remote.ssh_command import BatchScript
 from plasmatui.text import last_lines
-from plasmatui.trace import request_records
+from plasmatui.trace import request_records, sent_commands
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from plasmatui.base import sent_commands
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import BOOT_ID
 from plasmatui.remote import detached_command_scripts as scripts
@@ -20,6 +19,7 @@ from plasmatui.remote.batch import MustProduceOutput, MustSucceed, StopIfFails, 
 from plasmatui.remote.detached_command_scripts import FIRST_OUTPUT_POSITION
 from plasmatui.remote.units import Unit
 from plasmatui.text import clean_line, decode
+from plasmatui.trace import sent_commands
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

@@ -17,7 +17,6 @@ from typing import Final
 
 import asyncssh
 
-from plasmatui.base import sent_commands
 from plasmatui.base.quoting import quote_for_login_shell
 from plasmatui.base.routing import source_ipv4_towards
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
@@ -38,7 +37,7 @@ from plasmatui.remote.target import SshTarget
 from plasmatui.remote.tracing import traced_program
 from plasmatui.remote.waiting import AttemptCallback, wait_until_up
 from plasmatui.text import clean_line, decode, last_lines
-from plasmatui.trace import request_records
+from plasmatui.trace import request_records, sent_commands
 from plasmatui.trace.recording import withheld_from_trace
 
 MAX_OUTPUT_BYTES: Final = 16 * 1024 * 1024

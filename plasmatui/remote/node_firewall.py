@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address, IPv4Network, summarize_address_range
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.base import sent_commands
 from plasmatui.base.routing import as_ipv4, is_loopback, own_address_towards
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.openings import service_address
 from plasmatui.model.command import CommandError
 from plasmatui.text import decode
+from plasmatui.trace import sent_commands
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

@@ -2,8 +2,9 @@
 
 Neither arguments nor output may.
 
-Plans, errors and the audit quote these commands in full. So whoever puts one into a text does it through this module,
-which remembers the quotation. The trace, `-v` and bundles then pass all their texts through `withhold_private_text`.
+An admin's plan quotes these commands in full. So whoever puts one into a text does it through this module, which
+remembers the quotation. The audit log and the records of steps pass their texts through `withhold_arguments` before
+they are stored, and the trace, `-v` and bundles through `withhold_private_text`.
 Quotations outlive the engine (`engine/trace/private_texts.py`), because records outlive the inventory that they were
 made from.
 """
@@ -15,20 +16,16 @@ import os
 import re
 import shlex
 import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
+from enum import StrEnum
 from typing import Final
 
 import msgspec
 
+from plasmatui.base.secret_arguments import SECRET_NAME_RE
 from plasmatui.text import ELLIPSIS
 
 WITHHELD_PLACEHOLDER: Final = "(withheld)"
-
-SECRET_NAME_RE: Final = re.compile(
-    r"passw|passphrase|passcode|pwd|secret|token|credential|community|authorization|cookie|psk|key$|licensestring",
-    re.IGNORECASE,
-)
-"""Names of JSON properties, BIOS settings and options of nix whose values may be secret."""
 
 MAX_QUOTATIONS: Final = 20_000
 """Enough for four commands on each of 5000 nodes. Beyond that, the older half is forgotten."""
@@ -43,17 +40,24 @@ _NIX_ENVIRONMENT_SETTING: Final = "impure-env"
 """The setting with which nix passes credentials to its downloads (nix.conf(5))."""
 
 
+class QuotationKind(StrEnum):
+    ARGUMENTS = "arguments"
+    OUTPUT = "output"
+    UNKNOWN = "unknown"  # as 0.14.0 stored it
+
+
 class PrivateQuotation(msgspec.Struct, frozen=True, array_like=True):
     """A private text, and the public words that stand directly before it."""
 
     before: str
     text: str
+    kind: QuotationKind = QuotationKind.UNKNOWN
 
 
 class _QuotationRegistry:
     def __init__(self) -> None:
         self.quotations: dict[PrivateQuotation, None] = {}  # the oldest first
-        self.texts_by_prefix: dict[str, set[str]] = {}
+        self.texts_by_prefix: dict[tuple[QuotationKind, str], set[str]] = {}
         self.listeners: list[Callable[[bool], None]] = []
         self.lock = threading.Lock()  # bundles are written in threads
 
@@ -68,9 +72,9 @@ def format_private_command(argv: Sequence[str]) -> str:
     line = shlex.join(argv)
     # A whole command line may have been given as the program, so the name ends at the first blank.
     if found := _PROGRAM_NAME_RE.match(line):
-        quote_private_text(found["name"], line[found.end() :])
+        _remember_arguments(found["name"], line[found.end() :])
     if found := _PROGRAM_NAME_RE.match(argv[0]):
-        quote_private_text(found["name"], argv[0][found.end() :])
+        _remember_arguments(found["name"], argv[0][found.end() :])
     return line
 
 
@@ -78,22 +82,25 @@ def program_name(argv: Sequence[str]) -> str:
     """Return what messages call a command of the user."""
     if _PROGRAM_NAME_RE.match(argv[0]):  # its last part may be the end of a secret URL
         format_private_command(argv)
-        return argv[0]
+        return withhold_arguments(argv[0])
     return os.path.basename(argv[0])
 
 
 def format_private_setting(name: str, value: str) -> str:
     """Return `NAME=VALUE`, and remember the value as private if its name says that it is a secret."""
-    return quote_private_text(f"{name}=", value) if SECRET_NAME_RE.search(name) else f"{name}={value}"
+    if SECRET_NAME_RE.search(name):
+        _remember_arguments(f"{name}=", value)
+        _remember_arguments(f"{name}=", value.replace("'", "'\"'\"'"))  # inside a quoted word of a command line
+    return f"{name}={value}"
 
 
 def register_private_nix_options(options: tuple[str, ...]) -> tuple[str, ...]:
     """Return further arguments of nix, and remember the values of those with secret names as private."""
     for name, value in itertools.pairwise(options):
         if is_secret_nix_option(name) and not value.startswith("--"):
-            quote_private_text(f"{name} ", shlex.quote(value))
-            quote_private_text(f"{name} ", value)
-            quote_private_text("", value)  # nix and nixos-anywhere repeat it in their own ways
+            _remember_arguments(f"{name} ", shlex.quote(value))
+            _remember_arguments(f"{name} ", value)
+            _remember_arguments("", value)  # nix and nixos-anywhere repeat it in their own ways
     return options
 
 
@@ -106,9 +113,17 @@ def is_secret_nix_option(word: str) -> bool:
 
 def quote_private_text(prefix: str, text: str) -> str:
     """Return `prefix + text`, and remember that `text` is private wherever it follows `prefix`."""
-    if text and (prefix or len(text) >= _MIN_CHARS_WITHOUT_PREFIX):
-        remember_quotations((PrivateQuotation(prefix, text),))
+    _remember(PrivateQuotation(prefix, text, QuotationKind.OUTPUT))
     return prefix + text
+
+
+def _remember_arguments(prefix: str, text: str) -> None:
+    _remember(PrivateQuotation(prefix, text, QuotationKind.ARGUMENTS))
+
+
+def _remember(quotation: PrivateQuotation) -> None:
+    if quotation.text and (quotation.before or len(quotation.text) >= _MIN_CHARS_WITHOUT_PREFIX):
+        remember_quotations((quotation,))
 
 
 def remember_quotations(added: Iterable[PrivateQuotation]) -> None:
@@ -120,7 +135,7 @@ def remember_quotations(added: Iterable[PrivateQuotation]) -> None:
             new = list(_registry.quotations)[-MAX_QUOTATIONS // 2 :]
             _registry.quotations, _registry.texts_by_prefix = dict.fromkeys(new), {}
         for each in new:
-            _registry.texts_by_prefix.setdefault(each.before, set()).add(each.text)
+            _registry.texts_by_prefix.setdefault((each.kind, each.before), set()).add(each.text)
     for listener in tuple(_registry.listeners) if new else ():
         listener(has_forgotten)
 
@@ -143,10 +158,21 @@ def unsubscribe(listener: Callable[[bool], None]) -> None:
         _registry.listeners.remove(listener)
 
 
-def withhold_private_text(text: str) -> str:
+def withhold_arguments(text: str) -> str:
+    """Return the text without the arguments of the user's commands. What these have printed stays."""
+    return withhold_private_text(text, (QuotationKind.ARGUMENTS,))
+
+
+def withhold_private_text(text: str, kinds: Collection[QuotationKind] = tuple(QuotationKind)) -> str:
     """Return the text with `WITHHELD_PLACEHOLDER` in place of each private part."""
     with _registry.lock:
-        candidates = [(before, tuple(texts)) for before, texts in _registry.texts_by_prefix.items() if before in text]
+        candidates = [
+            (before, frozenset(texts))
+            for (kind, before), texts in _registry.texts_by_prefix.items()
+            if before in text and kind in kinds
+        ]
+    if not candidates:
+        return text
     spans = sorted(span for before, texts in candidates for span in _private_spans(text, before, texts))
     parts, done = [], 0
     for begin, end in spans:
@@ -162,13 +188,19 @@ def without_arguments(line: str) -> str:
     return f"{program} {WITHHELD_PLACEHOLDER}" if rest else program
 
 
-def _private_spans(text: str, prefix: str, private_texts: Sequence[str]) -> Iterable[tuple[int, int]]:
+def _private_spans(text: str, prefix: str, private_texts: frozenset[str]) -> Iterable[tuple[int, int]]:
     if not prefix:
         present = (each for each in private_texts if each in text)
         return [found.span() for each in present for found in re.finditer(re.escape(each), text)]
     starts = (found.end() for found in re.finditer(re.escape(prefix), text))
-    ends = ((start, max(_end_of_private_text(each, text, start) for each in private_texts)) for start in starts)
+    ends = ((start, _end_of_longest(private_texts, text, start)) for start in starts)
     return [(start, end) for start, end in ends if end > start]
+
+
+def _end_of_longest(private_texts: frozenset[str], text: str, start: int) -> int:
+    if text[start:] in private_texts:  # the usual case, which need not compare the commands of all nodes
+        return len(text)
+    return max(_end_of_private_text(each, text, start) for each in private_texts)
 
 
 def _end_of_private_text(private_text: str, text: str, start: int) -> int:

@@ -14,9 +14,10 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base.secret_arguments import SECRET_NAME_RE
 from plasmatui.base.secret_masking import MASK_TEXT
 from plasmatui.trace import ipmi_names
-from plasmatui.trace.private import SECRET_NAME_RE, WITHHELD_PLACEHOLDER
+from plasmatui.trace.private import WITHHELD_PLACEHOLDER
 from plasmatui.trace.recording import RecordingLevel, TraceRecord
 
 _PRIVATE_OUTPUT_COMMAND_RE: Final = re.compile(

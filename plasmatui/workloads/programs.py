@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import msgspec
 
-from plasmatui.base import sent_commands
 from plasmatui.base.proxies import environment_without_proxy
+from plasmatui.base.secret_arguments import mask_secret_arguments
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.model.command import CommandError, Completed, shown
 from plasmatui.nix.local_programs import run_local
 from plasmatui.nix.tools import tool_path
 from plasmatui.text import clean_line, last_lines
-from plasmatui.trace import private, unexpected_answers
+from plasmatui.trace import private, sent_commands, unexpected_answers
 from plasmatui.workloads.workload import UnreadableItem, WorkloadError
 
 if TYPE_CHECKING:
@@ -114,19 +114,24 @@ class ClusterToolRunner:
 
     def error_for_failure(self, argv: Sequence[str], completed: Completed) -> WorkloadError:
         """Return the error for a program that failed."""
-        lines = last_lines(completed.err or completed.out, 5)
+        wrapper = self._service.workload.wrapper
+        lines = tuple(mask_secret_arguments(line, wrapper) for line in last_lines(completed.err or completed.out, 5))
         text = (
             f"{self._service.name}: {argv[0]} failed on {self._host_label}: {lines[-1] if lines else completed.status}"
         )
         if any(_LOGIN_REFUSED_RE.search(line) for line in lines):
             return WorkloadError(text, self._login_remedy, is_permanent=True, evidence=lines)
-        return WorkloadError(text, f"Try it by hand: `{self.format_command(*argv)}`.", evidence=lines)
+        return WorkloadError(text, self._advice_to_try(argv), evidence=lines)
 
     def error_for_unreadable_output(self, argv: Sequence[str], why: str) -> WorkloadError:
         """Return the error for an answer of an unknown form."""
         text = f"{self._service.name}: the answer of {shown(argv)} is not understood: {clean_line(why, 160)}"
         report = unexpected_answers.how_to_report(next(iter(self._ssh_nodes), ""))
-        return WorkloadError(text, f"Try it by hand: `{self.format_command(*argv)}`. {report}.", is_permanent=True)
+        return WorkloadError(text, f"{self._advice_to_try(argv)} {report}.", is_permanent=True)
+
+    def _advice_to_try(self, argv: Sequence[str]) -> str:
+        command = mask_secret_arguments(self.format_command(*argv), self._service.workload.wrapper)
+        return f"Try it by hand: `{command}`."
 
     @property
     def _host_label(self) -> str:
@@ -154,7 +159,8 @@ class ClusterToolRunner:
             async with asyncio.timeout(COMMAND_TIMEOUT):
                 ran = await run_local(argv, env, take, stdin=stdin, max_output_bytes=MAX_OUTPUT_BYTES + 1)
         except TimeoutError:
-            text = f"{self._service.name}: {shown(argv)} timed out after {COMMAND_TIMEOUT:g} s"
+            command = private.withhold_arguments(shlex.join(argv))
+            text = f"{self._service.name}: {clean_line(command)} timed out after {COMMAND_TIMEOUT:g} s"
             raise WorkloadError(text, "Check that the cluster's servers are running and reachable.") from None
         except CommandError:
             raise self._error_for_missing_program(argv[0]) from None

@@ -228,7 +228,7 @@ async def test_own_check_counts_only_if_it_has_passed_before(work):
     work.policy.check = "false"
     assert (await work.remember_health({0: WELL})).checks == ()
     assert await work.wait({0: WELL}) is None
-    assert "the check `false`" in (await work.wait({0: WELL}, checks=("passed",))).message
+    assert "`policy.check` exited with code" in (await work.wait({0: WELL}, checks=("passed",))).message
     assert (await work.wait({0: WELL}, checks=("passed",), storage=Holdings(pools=("tank",)))).id == "storage-missing"
 
 

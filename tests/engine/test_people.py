@@ -26,7 +26,7 @@ from plasmatui.client.attach import connect
 from plasmatui.client.errors import NOBODY
 from plasmatui.engine.process.process_setup import EngineStartError
 from plasmatui.engine.server.access import AccessRefusedError, Gatekeeper, Peer, peer_of
-from plasmatui.inventory.inventory import Access, Inventory
+from plasmatui.inventory.inventory import Access, Inventory, OwnCommand
 from plasmatui.journal import schema
 from plasmatui.model import wire
 from plasmatui.model.access import ORDER_ROLES, REQUEST_ROLES, role_of_request
@@ -34,6 +34,7 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.event import AuditLine, LifecycleChanged
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import BootDeviceOrder, OperationRecord, Order, PowerOrder, ReprovisionOrder
+from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import Lifecycle, OperationState, Power, PowerAction, Role
 from plasmatui.paths import UnsafeDirectoryError, check_shared, engine_paths
 from tests.engine.conftest import Running, Start, until
@@ -572,3 +573,29 @@ async def test_another_users_bundle_is_written_by_their_command(people: People, 
         bundle._unpack_bundle(reply, tmp_path / "bundle")
     assert sorted(os.listdir(tmp_path / "bundle")) == sorted(reply.files)
     assert "n1" in (tmp_path / "bundle/bundle.yaml").read_text()
+
+
+# --- arguments of the users' own commands -----------------------------------------------------------------------------
+
+
+async def test_arguments_of_an_action_are_only_in_the_plan_of_an_admin(
+    start: Start, accounts: None, shared: Path, private_directories: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    command = ("sh", "-c", 'echo  "cannot use -P $2"; exit 3', "outlet-7", "-P", "hunter2")
+    inventory = open_to(rack(1, private_directories / "inventory.yaml"))
+    inventory = dataclasses.replace(inventory, actions={"outlet": OwnCommand(command, disruptive=False)})
+    people, order = People(await start(inventory=inventory), monkeypatch), OwnOrder("outlet")
+    async with people("root2") as admin:
+        assert "outlet-7 -P hunter2" in repr(await admin.ask(wire.PlanOrder(order, ("n1",))))
+        record = await ended(admin, wire.StartOrder(order, ("n1",)))
+        lines, log = await audit(admin), await admin.ask(wire.AskOperationLog(record.number, "n1"))
+    assert record.nodes[0].message.endswith("exited with status 3: cannot use -P ********")
+    assert record.nodes[0].steps[-1].command == "sh (withheld)"
+    assert "sh (withheld)" in [line.text for line in lines]
+    assert not any(word in repr((record, lines, log)) for word in ("hunter2", "outlet-7"))
+    for user in ("vera", "olga"):
+        async with people(user) as client:
+            plan = await client.ask(wire.PlanOrder(order, ("n1",)))
+            assert "sh (withheld)" in repr(plan)
+            assert "outlet-7" not in repr(plan)
+            assert "cannot use" in repr(await client.ask(wire.ListOperations(1)))

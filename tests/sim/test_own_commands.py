@@ -50,7 +50,7 @@ def test_an_action_is_planned_run_and_logged(rack: Site) -> None:
     assert done.code == 0, done.err
     (line,) = log(rack)
     assert line.startswith("label node04 1")
-    assert "own label node04" in rack.cli("audit", "node04").out
+    assert "own (withheld)" in rack.cli("audit", "node04").out
     unknown = rack.cli("run", "lable", "node04", "--yes")
     assert "the inventory has no action lable. It has these: label" in unknown.err
 

@@ -1,7 +1,6 @@
 """A distinct secret is planted in each place that takes free text. All are used, and none leaves the site."""
 
 import json
-import shlex
 
 import pytest
 import yaml
@@ -180,7 +179,7 @@ def use_hooks_and_actions(planted_site):
     planted_site.fail("after-drain")
     assert "cannot use" in planted_site.shown("reboot", "node02", *QUICK)
     planted_site.fail()
-    assert "the check `" in planted_site.shown("reboot", "node03", *QUICK, "--run", "echo >/root/broken")
+    assert "`policy.check` exited" in planted_site.shown("reboot", "node03", *QUICK, "--run", "echo >/root/broken")
     run("drain", "kubelet", "-y", works=None)
     run("reboot", "node02", *QUICK, "--run", f"echo {planted_site.secret('failedrun')}; exit 3", works=False)
     run("ssh", "-y", "node[01-02]", f"echo {planted_site.secret('ssh')}")
@@ -229,7 +228,10 @@ def test_no_planted_secret_leaves_the_site(monkeypatch):
 
         used = (site.directory / "used").read_text()
         assert [name for name in planted_site.commands if planted(name) not in used] == []
-        assert shlex.join(planted_site.command("on")) in site.cli("ops", "show", "1").out
+        assert f"{planted_site.program} (withheld)" in site.cli("ops", "show", "1").out
+        audit = site.cli("audit", "--json", "--limit=5000").out.encode()
+        assert b"ownctl (withheld)" in audit
+        assert {name for name, secret in planted_site.secrets.items() if secret in audit} == {"run", "failedrun", "ssh"}
         assert "ownctl" in planted_site.traced
         assert leaks(planted_site.secrets, planted_site.traced.encode()) == []
         report = planted_site.bundle("report")

@@ -55,7 +55,7 @@ def test_old_generations_go_and_a_failing_check_takes_the_node_back(rack: Site) 
     record = operator.run(order, "node04")
     part = record.nodes[0]
     assert (record.state, part.error) == (OperationState.FAILED, "activation-failed"), told(record)
-    assert "the check `grep -q ^25.05" in part.message
+    assert "`policy.check` exited with code 1" in part.message
     assert "Rolled back to generation 5." in three_facts(part)
 
 

@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable
 from typing import Final
 
+from plasmatui.base.secret_arguments import mask_secret_arguments
 from plasmatui.bmc.controller import BmcError
 from plasmatui.text import clean_line
 from plasmatui.trace import private
@@ -48,17 +49,17 @@ class ConsoleStream:
             else:
                 self._early_output += data
 
-    def report_end(self, why: str, *, is_private: bool = False) -> None:
+    def report_end(self, why: str, *, is_private: bool = False, command: tuple[str, ...] = ()) -> None:
         """Report that the other side closed the stream.
 
         The message has `why` and the last line of output, which often gives the reason. With `is_private`, that line
-        comes from a user's program and is marked as private.
+        comes from a user's program and is marked as private. It may repeat the arguments of that `command`.
         """
         if self.has_ended:
             return
         self.has_ended = True
         lines = [line for line in self._output_tail.decode(errors="replace").splitlines() if line.strip()]
-        last_line = clean_line(lines[-1], 200) if lines else ""
+        last_line = clean_line(mask_secret_arguments(lines[-1], command), 200) if lines else ""
         if last_line:
             why = private.quote_private_text(f"{why}: ", last_line) if is_private else f"{why}: {last_line}"
         message = f"{self.message_prefix} {why}"

@@ -102,16 +102,18 @@ class _ProgramConsole:
         self._writer, _ = await loop.connect_write_pipe(asyncio.BaseProtocol, FileIO(os.dup(ours), "w"))
         self._reader, _ = await loop.connect_read_pipe(lambda: output_protocol, FileIO(ours))
         self._exit_watcher = asyncio.create_task(
-            self._wait_for_exit(self._process, output_protocol.closed), name=self.stream.message_prefix
+            self._wait_for_exit(self._process, output_protocol.closed, command), name=self.stream.message_prefix
         )
 
-    async def _wait_for_exit(self, process: asyncio.subprocess.Process, closed: asyncio.Event) -> None:
+    async def _wait_for_exit(
+        self, process: asyncio.subprocess.Process, closed: asyncio.Event, command: tuple[str, ...]
+    ) -> None:
         code = await process.wait()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(OUTPUT_DRAIN_TIMEOUT):
                 await closed.wait()
         why = f"ended with code {code}" if code >= 0 else f"was ended by signal {-code}"
-        self.stream.report_end(why, is_private=True)
+        self.stream.report_end(why, is_private=True, command=command)
 
     def write(self, data: bytes) -> None:
         if self._writer is not None and not self.stream.has_ended:

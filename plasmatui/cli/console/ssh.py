@@ -75,7 +75,7 @@ def ssh(
     returns its exit code. Otherwise it asks for confirmation, because no guard checks COMMAND, and prints identical
     outputs once. Options go before COMMAND. Piped input reaches every node of a set.
 
-    COMMAND and its arguments go into the audit log, which every viewer can read. Pass secrets on standard input.
+    COMMAND and its arguments go into the audit log, for admins and the log server. Pass secrets on standard input.
     """
     command_line = " ".join(command[1:] if command[:1] == ("--",) else command)
     has_set_options = yes or as_json or timeout or break_lock

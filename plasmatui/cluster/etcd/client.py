@@ -18,14 +18,13 @@ from typing import Any, Final, TypeAlias
 
 import httpx
 
-from plasmatui.base import sent_commands
 from plasmatui.base.http_transport import ReusingTransport
 from plasmatui.base.tls import exception_chain, verifying_context, why_client_is_refused
 from plasmatui.cluster.certificate import peer_certificate_expiry as certificate_end
 from plasmatui.cluster.endpoint import ServiceEndpoint, ServiceRoute
 from plasmatui.cluster.etcd.errors import EtcdError, EtcdFailure
 from plasmatui.text import clean_line
-from plasmatui.trace import request_records
+from plasmatui.trace import request_records, sent_commands
 
 EtcdJson: TypeAlias = dict[str, Any]
 

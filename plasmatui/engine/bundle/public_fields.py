@@ -37,7 +37,7 @@ _PUBLIC_FIELDS: Final[Mapping[type, str]] = {
     position.Footprint: "rollback_problem stopped_services unhealthy_units",
     position.NodePosition: "open_clusters stopped_services",
     StepRecord: "id text command message progress service",
-    operation.Basis: "entry commands data bmc system use answers protocol running lock kept hazards",
+    operation.Basis: "data bmc system use answers protocol running lock kept hazards",
     BoundEntry: "marks profile disks macs provisioning_ip production_ip outside_address",
     Destination: "address jump system",
     operation.Origin: "client login",
@@ -64,6 +64,7 @@ variable or a file."""
 _WITHHELD_FIELDS: Final[Mapping[type, str]] = {
     operation.NodeRecord: "notes",  # a copy of `message`, which is sometimes withheld
     BoundEntry: "power console",  # digests of commands, from which a short password could be guessed
+    operation.Basis: "entry commands",  # the same
     operation.RebootOrder: "run",
     StepRecord: "value",  # whatever a step has found on the node
 }

@@ -44,7 +44,6 @@ def register_private_arguments(record: OperationRecord) -> None:
     if isinstance(record.order, SetBiosOrder):
         for name, _, value in (each.partition("=") for each in record.order.settings):
             private.format_private_setting(name, value)
-            private.format_private_setting(name, value.replace("'", "'\"'\"'"))
 
 
 def without_user_output(record: OperationRecord, row: NodeRecord) -> NodeRecord:

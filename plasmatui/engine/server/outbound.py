@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 
+from plasmatui.engine.server.admin_only_text import AdminOnlyTextFilter
 from plasmatui.engine.state.change_batch import ChangeBatch
 from plasmatui.model import wire
 
@@ -29,11 +30,19 @@ class OutboundQueue:
     """The queue of messages to one client. The task `run` sends them.
 
     Args:
+        text_filter: for a client that is no admin.
         stall_timeout: see `STALL_TIMEOUT`.
     """
 
-    def __init__(self, writer: asyncio.StreamWriter, *, stall_timeout: float = STALL_TIMEOUT) -> None:
+    def __init__(
+        self,
+        writer: asyncio.StreamWriter,
+        text_filter: AdminOnlyTextFilter | None = None,
+        *,
+        stall_timeout: float = STALL_TIMEOUT,
+    ) -> None:
         self._writer = writer
+        self._text_filter = text_filter
         self._transport: asyncio.WriteTransport = writer.transport
         self._transport.set_write_buffer_limits(high=SLOW_CLIENT_BYTES // 2)
         self._stall_timeout = stall_timeout
@@ -55,6 +64,10 @@ class OutboundQueue:
     def is_full(self) -> bool:
         return not self._has_room.is_set()
 
+    def encode(self, message: wire.Item | wire.Reply | wire.Changes) -> bytes:
+        """Return the frame of a message, without what this client may not read."""
+        return wire.encode(self._text_filter.apply(message) if self._text_filter else message)
+
     def queue_message(self, frame: bytes) -> None:
         """Queue an answer. Answers are never dropped; call `wait_for_room` first to limit them."""
         self._queue.append(frame)
@@ -72,7 +85,7 @@ class OutboundQueue:
             self._has_data.set()
             self._is_flushed.clear()
         else:
-            self.queue_message(frame)
+            self.queue_message(self.encode(changes) if self._text_filter else frame)
 
     def queue_console_data(self, _: wire.ConsoleData, frame: bytes) -> None:
         """Queue console bytes, or drop them while the client is slow.
@@ -108,7 +121,7 @@ class OutboundQueue:
     def _pop_next_frame(self) -> bytes:
         if not self._queue:
             merged, self._merged_changes = self._merged_changes, ChangeBatch()
-            return wire.encode(merged.to_changes(self._merged_seq))
+            return self.encode(merged.to_changes(self._merged_seq))
         frame = self._queue.popleft()
         self._queued_bytes -= len(frame)
         if self._queued_bytes <= MAX_QUEUED_BYTES // 2:

@@ -16,6 +16,7 @@ import msgspec
 
 from plasmatui import __version__
 from plasmatui.engine.server.access import AccessRefusedError, Gatekeeper, GrantedAccess, Peer, peer_of
+from plasmatui.engine.server.admin_only_text import AdminOnlyTextFilter
 from plasmatui.engine.server.listening import Listener
 from plasmatui.engine.server.outbound import STALL_TIMEOUT, OutboundQueue
 from plasmatui.engine.server.session import Handler, ProtocolError, Session, read_frame
@@ -62,6 +63,7 @@ class Server:
         gatekeeper: Gatekeeper,
         *,
         on_clients_changed: Callable[[], None] = lambda: None,
+        commands_known_since: Callable[[], float] = lambda: 0.0,
         stall_timeout: float = STALL_TIMEOUT,
     ) -> None:
         self._private_listeners = tuple(Listener(path, self._on_connected) for path in paths)
@@ -69,6 +71,7 @@ class Server:
         self._make_welcome = welcome
         self._gatekeeper = gatekeeper
         self._on_clients_changed = on_clients_changed
+        self._commands_known_since = commands_known_since
         self._stall_timeout = stall_timeout
         self._client_numbers = itertools.count(1)
         self._sessions: dict[int, Session] = {}
@@ -157,7 +160,9 @@ class Server:
             client = await self._handshake(reader, writer)
             if client is None:
                 return
-            outbound = OutboundQueue(writer, stall_timeout=self._stall_timeout)
+            role = client.access.role
+            text_filter = None if role is Role.ADMIN else AdminOnlyTextFilter(role, self._commands_known_since)
+            outbound = OutboundQueue(writer, text_filter, stall_timeout=self._stall_timeout)
             session = Session(number, client.hello, reader, outbound, self._handler, client.peer, client.access)
             self._sessions[number] = session
             outbound.queue_message(wire.encode(self._make_welcome(number, client.hello.read_only, session.role)))

@@ -110,7 +110,7 @@ class Session:
 
     def send_item(self, number: int, answer: wire.ItemBody) -> None:
         """Send a part of the answer to request `number`."""
-        self.outbound.queue_message(wire.encode(wire.Item(number, answer)))
+        self.outbound.queue_message(self.outbound.encode(wire.Item(number, answer)))
 
     def send_goodbye(self, id_: str, message: str) -> None:
         """Send everything in the queue and this message, then close the connection."""
@@ -210,7 +210,7 @@ class Session:
                     "command starts a new engine."
                 )
             problem = wire.Problem("internal", text)
-        frame = wire.encode(wire.Reply(request.id, body, problem, not_stored))
+        frame = self.outbound.encode(wire.Reply(request.id, body, problem, not_stored))
         if len(frame) > wire.MAX_ANSWER:
             text = f"the answer has more than {units.size(wire.MAX_ANSWER)}: ask for fewer nodes or operations"
             frame = wire.encode(wire.Reply(request.id, problem=wire.Problem("refused", text)))

@@ -48,6 +48,7 @@ from plasmatui.model.operation import NOWHERE, NodeRecord, OperationRecord, Orig
 from plasmatui.model.rows import Rows, settled, since, summarized, tally_of
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Lifecycle
 from plasmatui.text import clean_line
+from plasmatui.trace.private import withhold_arguments
 
 CHANGE_SET_INTERVAL = 0.1
 """Seconds between two change sets."""
@@ -290,20 +291,24 @@ class Store:
         operation: int = 0,
         before: str = "",
         after: str = "",
+        keeps_arguments: bool = False,
     ) -> None:
-        """Write to the audit log: who requested what from where, each command sent, and each change."""
+        """Write to the audit log: who requested what from where, each command sent, and each change.
+
+        Of the inventory's commands only the program is written, unless `keeps_arguments` says that a person typed it.
+        """
         line = AuditLine(
             self._next_audit_number,
             time.time(),
             clean_line(by),
             node,
-            clean_line(text, MAX_AUDIT_CHARS, own=True),
-            clean_line(result, own=True),
+            clean_line(text if keeps_arguments else withhold_arguments(text), MAX_AUDIT_CHARS, own=True),
+            clean_line(withhold_arguments(result), own=True),
             origin.uid,
             clean_line(origin.client),
             operation,
-            clean_line(before, own=True),
-            clean_line(after, own=True),
+            clean_line(withhold_arguments(before), own=True),
+            clean_line(withhold_arguments(after), own=True),
         )
         self._next_audit_number += 1
         self._unsent_changes.audit.append(line)

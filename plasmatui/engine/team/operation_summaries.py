@@ -9,6 +9,7 @@ import msgspec
 
 from plasmatui.model.operation import OperationRecord, OperationSummary
 from plasmatui.text import clean_line
+from plasmatui.trace.private import withhold_arguments
 
 MAX_SHARED_OPERATIONS: Final = 20
 MAX_COMMAND_CHARS: Final = 300
@@ -19,4 +20,7 @@ shared store again and again."""
 def summarize_newest_operations(records: Iterable[OperationRecord]) -> tuple[OperationSummary, ...]:
     """Return the newest operations, the newest first."""
     newest = sorted(records, key=lambda record: record.number, reverse=True)[:MAX_SHARED_OPERATIONS]
-    return tuple(msgspec.structs.replace(each.summary, cli=clean_line(each.cli, MAX_COMMAND_CHARS)) for each in newest)
+    return tuple(
+        msgspec.structs.replace(each.summary, cli=clean_line(withhold_arguments(each.cli), MAX_COMMAND_CHARS))
+        for each in newest
+    )

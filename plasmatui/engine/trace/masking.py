@@ -12,10 +12,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from plasmatui.base import secret_masking
+from plasmatui.base.secret_arguments import SECRET_NAME_RE
 from plasmatui.inventory.redact import Redactor
 from plasmatui.model.exchange import Exchange
 from plasmatui.text import decode
-from plasmatui.trace.private import SECRET_NAME_RE, withhold_private_text
+from plasmatui.trace.private import withhold_private_text
 from plasmatui.trace.recording import MAX_OUTPUT_BYTES, MAX_STDERR_BYTES, TraceRecord
 
 _TRUNCATION_MARGIN_CHARS: Final = 512

@@ -47,7 +47,7 @@ def save_private_texts(state: Path, since: float) -> None:
     """
     path = state / PRIVATE_TEXTS_FILE
     stored = tuple(
-        PrivateQuotation(_masked_for_storage(each.before), _masked_for_storage(each.text))
+        PrivateQuotation(_masked_for_storage(each.before), _masked_for_storage(each.text), each.kind)
         for each in private.known_quotations()
     )
     try:

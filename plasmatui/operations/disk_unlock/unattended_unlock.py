@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import shlex
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -21,6 +20,7 @@ from plasmatui.operations.custom_commands import command_argv, try_command, why_
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.text import last_lines
+from plasmatui.trace.private import format_private_command
 from plasmatui.workloads import hooks
 
 if TYPE_CHECKING:
@@ -220,7 +220,9 @@ class Unlocker:
                 continue
             self.failure_by_method.pop(place, None)
             work.log(f"{place} has succeeded")
-            work.audit(shlex.join(command_argv(hook, work.node, work.site.inventory())), before="", after="")
+            work.audit(
+                format_private_command(command_argv(hook, work.node, work.site.inventory())), before="", after=""
+            )
             if prompted.is_set():
                 return
             await prompted.wait()

@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base.secret_arguments import mask_secret_arguments
 from plasmatui.cluster.request_descriptions import member_list_requests
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError, ProgramTimeoutError
@@ -417,8 +418,8 @@ async def _run_user_checks(work: NodeWork, names: tuple[str, ...]) -> str:
     if ran.status == 0:
         return await run_health_hooks(work, only)
     ended = f"exited with code {ran.status}"
-    ended = private.quote_private_text(f"{ended}: ", output[-1]) if output else ended
-    return clean_line(f"{private.quote_private_text('the check `', check)}` {ended}", 300)
+    ended = private.quote_private_text(f"{ended}: ", mask_secret_arguments(output[-1], (check,))) if output else ended
+    return clean_line(f"the command of `policy.check` {ended}", 300)
 
 
 def _is_down(unit: Unit | None) -> bool:

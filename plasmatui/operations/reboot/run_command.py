@@ -11,6 +11,7 @@ from collections import deque
 from typing import Final
 
 from plasmatui import units
+from plasmatui.base.secret_arguments import mask_secret_arguments
 from plasmatui.model.command import CommandError
 from plasmatui.model.failed import OF_LOGIN, RUN_FAILED, RUN_LEFT_PROCESSES, RUN_UNFINISHED
 from plasmatui.model.operation import RebootOrder
@@ -108,7 +109,7 @@ async def run_command(work: NodeWork, order: RebootOrder) -> None:
             return True  # the next step finds out
 
     await work.run_change_step(START_COMMAND_STEP, start, took_effect=was_started)
-    await work.run_cached_read_step("wait-command", _CommandFollower(work, command(), order.run_timeout).follow, str)
+    await work.run_cached_read_step("wait-command", _CommandFollower(work, command(), order).follow, str)
 
 
 async def _check_idle_and_read_boot_id(work: NodeWork) -> str:
@@ -136,10 +137,11 @@ def _apply_carriage_returns(line: str) -> str:
 class _CommandFollower:
     """Logs a command's output until it and its children have ended, and holds the node when a person must decide."""
 
-    def __init__(self, work: NodeWork, command: DetachedCommand, timeout: int) -> None:
+    def __init__(self, work: NodeWork, command: DetachedCommand, order: RebootOrder) -> None:
         self._work = work
         self._command = command
-        self._timeout = timeout
+        self._shell_line = order.run
+        self._timeout = timeout = order.run_timeout
         self._last_lines: deque[str] = deque(maxlen=MAX_EVIDENCE_LINES)
         self._output_position = CommandOutput().next_position
         self._children: tuple[ChildProcess, ...] = ()
@@ -209,8 +211,9 @@ class _CommandFollower:
             self._log_gap(f"{output.missed_bytes} bytes of output are omitted here")
         for first in range(0, len(output.lines), LOG_BATCH_LINES):
             lines = [_apply_carriage_returns(line) for line in output.lines[first : first + LOG_BATCH_LINES]]
-            self._work.log("\n".join(lines))
-            self._last_lines.extend(filter(None, lines))
+            text = mask_secret_arguments("\n".join(lines), (self._shell_line,))
+            self._work.log(text)
+            self._last_lines.extend(filter(None, text.split("\n")))
             await asyncio.sleep(0)
         if progress.is_output_truncated and progress.state is not CommandState.RUNS:
             self._log_gap("the rest of the output is omitted, because it could not be written to /run")

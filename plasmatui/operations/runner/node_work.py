@@ -19,7 +19,6 @@ from typing import Final, TypeVar, cast
 
 import msgspec
 
-from plasmatui.base import sent_commands
 from plasmatui.bmc.controller import BmcError, Controller
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import Payload
@@ -67,6 +66,8 @@ from plasmatui.operations.runner.step_history import StepHistory, describe_cance
 from plasmatui.operations.runner.writability_check import why_records_unwritable
 from plasmatui.remote.fence import with_fencing_token
 from plasmatui.text import clean_line, clean_text, clean_value
+from plasmatui.trace import sent_commands
+from plasmatui.trace.private import withhold_arguments
 from plasmatui.trace.recording import RequestCause, caused_by
 
 T = TypeVar("T")
@@ -108,6 +109,11 @@ class _Change:
     stop: Callable[[], None] | None
     value: str
     why_undone: FactReader | None
+
+
+def _record_without_arguments(step: Step, begin: float, usual: float = 0.0) -> StepRecord:
+    """Return the record of a step that begins. Of a user's command, only the program is stored."""
+    return msgspec.structs.replace(record_of(step, begin, usual), command=withhold_arguments(step.command))
 
 
 class _SentCommands:
@@ -310,7 +316,7 @@ class NodeWork:
         self._reached_steps.add(id_)
         if prior is None and step.destroys and self.history.has_started_later_step(id_, tuple(self._steps)):
             # The step must have run, but its record is lost or has an unknown name: a person decides.
-            prior, took_effect = record_of(step, time.time()), None
+            prior, took_effect = _record_without_arguments(step, time.time()), None
         can_tell = prior is not None and prior.result is not StepResult.DONE and took_effect is not _assume_no_effect
         if prior is not None and not can_tell:
             self._end_precondition_after(step)
@@ -809,7 +815,7 @@ class NodeWork:
     async def _begin_step(self, step: Step, begin: float = 0.0, *, value: str = "") -> StepRecord:
         await self._wait_for_confirmed_machine()
         usual = self.site.recorder.typical_duration(self._context.command_name, step.id)
-        started = record_of(step, begin or time.time(), usual and max(usual, step.waits))
+        started = _record_without_arguments(step, begin or time.time(), usual and max(usual, step.waits))
         started = msgspec.structs.replace(started, value=value)
         self._progress_sent_at = 0.0
         self._progress_text = self._quorum_risk = ""
@@ -1193,9 +1199,9 @@ class NodeWork:
         """Record that a planned step is not needed."""
         step, prior = self._steps[id_], self.history.from_earlier_run(id_)
         now = time.time()
-        command = prior.command if prior is not None else step.command  # the node's BMC may have changed since
+        command = prior.command if prior is not None else withhold_arguments(step.command)  # its BMC may have changed
         record = msgspec.structs.replace(
-            record_of(step, now), command=command, end=now, result=StepResult.SKIPPED, message=message
+            _record_without_arguments(step, now), command=command, end=now, result=StepResult.SKIPPED, message=message
         )
         self._append_step(record)
 

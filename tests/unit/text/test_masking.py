@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import shlex
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 import pytest
 
@@ -108,3 +108,47 @@ def test_last_lines_do_not_begin_inside_a_secret(kept_by_caller, line_end):
 def test_last_lines_of_short_output_begin_at_its_start():
     secret_masking.add_secret("Pass42-long")
     assert last_lines(b"login with Pass42-long\nerror\n") == ("login with ********", "error")
+
+
+@pytest.mark.parametrize("secret", ["calvin", "QWHZKTRBLM", "20240131"])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "['ipmitool', '-P{}']",
+        '["-P{}"]',
+        "-P{}",
+        "args=(-P{})",
+        r"b'Password:\n{}\n'",
+        "login%3A{}%0A",
+        r"\u0027{}\u0027",
+        r"\x1b[1m{}\x1b[0m",
+    ],
+)
+def test_plain_word_is_masked_between_any_quotes_or_escapes(secret, line):
+    secret_masking.add_secret(secret)
+    assert clean_line(line.format(secret)) == line.format("********")
+
+
+def test_long_plain_word_is_masked_inside_a_word_but_not_inside_a_name_or_number():
+    secret_masking.exempt_from_masking(["northpole1"])
+    for secret in ("QWHZKTRBLM", "northpole", "20240131", "calvin"):
+        secret_masking.add_secret(secret)
+    assert clean_line("xQWHZKTRBLMx -P northpole") == "x********x -P ********"
+    harmless = "northpole1 1202401319 calvin-bmc host-acalvin"
+    assert clean_line(harmless) == harmless
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        lambda text: str(["-P", text]),
+        lambda text: str(text.encode()),
+        lambda text: json.dumps(json.dumps(text)),
+        lambda text: json.dumps(shlex.quote(text)),
+        lambda text: text.replace("'", "''"),
+        lambda text: urlencode({"p": text}),
+    ],
+)
+def test_secret_is_masked_with_nested_escapes(form):
+    secret_masking.add_secret(secret := SECRET + "\\$")
+    assert "Pass42" not in clean_line(form(secret))

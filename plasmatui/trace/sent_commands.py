@@ -9,6 +9,7 @@ from contextvars import ContextVar
 from typing import Final
 
 from plasmatui.base.secret_masking import mask_secrets
+from plasmatui.trace.private import withhold_arguments
 
 MAX_ARGUMENT_CHARS: Final = 160
 """Characters of one argument that are kept. Of a script, that is its beginning; the arguments after it stay."""
@@ -37,8 +38,17 @@ def note_sent_command(command: str | Sequence[str], *, host: str = "") -> None:
     """Note a call, or a program with its arguments, right before it is sent. `host`: it is run there over SSH."""
     listener = _current_listener.get()
     if listener is not None and listener.on_command is not None:
-        text = mask_secrets(command) if isinstance(command, str) else shlex.join(map(_mask_and_shorten, command))
+        text = _describe_command(command)
         listener.on_command(f"ssh {host} {text}" if host else text)
+
+
+def _describe_command(command: str | Sequence[str]) -> str:
+    # A user's command is recognised only as it was written, and so before it is masked or shortened.
+    line = command if isinstance(command, str) else shlex.join(command)
+    public_line = withhold_arguments(line)
+    if isinstance(command, str) or public_line != line:
+        return mask_secrets(public_line)
+    return shlex.join(map(_mask_and_shorten, command))
 
 
 def _mask_and_shorten(word: str) -> str:
