@@ -22,6 +22,7 @@ from plasmatui.backups.manifest import (
     write_json,
 )
 from plasmatui.base.files import sync_directory
+from plasmatui.base.gitignore import EVERYTHING, ignore_in_git
 from plasmatui.paths import make_directory
 
 PARTIAL_SUFFIX: Final = ".part"
@@ -82,6 +83,7 @@ def prepare_node_directory(directory: Path, header: BackupHeader, node: str) -> 
     node_directory = directory / node
     make_directory(node_directory)
     with _HEADER_LOCK:
+        ignore_in_git(directory, EVERYTHING)
         try:
             first = read_json(directory / HEADER_FILE, BackupHeader)
         except BackupError:

@@ -38,6 +38,7 @@ from plasmatui.certs.read import (
     read_certificates,
 )
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.secret_paths import make_node_secrets_directory
 from plasmatui.inventory.secrets import Secret, SecretError
 from plasmatui.paths import is_there, make_directory
 
@@ -190,7 +191,7 @@ def issue_certificates(inventory: Inventory, plan: IssuePlan, passphrase: Secret
     secret = _read_passphrase(passphrase)
     written: list[Path] = []
     try:
-        make_directory(plan.directory)
+        make_node_secrets_directory(plan.directory)
         key, certificate = _load_or_create_ca(inventory, plan, secret, written)
         for item in plan.changes:
             if item.node:
@@ -349,6 +350,7 @@ def _further_ca_certificates(inventory: Inventory) -> bytes:
 def write_pair(directory: Path, node: str, pair: CertificatePair) -> tuple[Path, ...]:
     """Write a pair to a node's secrets, and keep the replaced files. Can be repeated safely. Raises OSError."""
     folder = directory / node
+    make_node_secrets_directory(directory)
     make_directory(folder)
     files = [(folder / name, data, mode) for name, data, mode in pair.files(node)]
     _back_up_files(

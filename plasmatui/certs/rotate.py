@@ -22,6 +22,7 @@ from plasmatui.certs.issue import (
 )
 from plasmatui.certs.read import CertificateError, key_matches, missing_names, parse_pem, read_certificates
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.secret_paths import make_node_secrets_directory
 from plasmatui.inventory.secrets import Secret
 from plasmatui.paths import make_directory
 
@@ -60,6 +61,7 @@ def issue_next_pair(inventory: Inventory, node: str, passphrase: Secret) -> Cert
     pair = create_pair(inventory, node, key, ca)
     folder = next_pair_directory(inventory, node)
     try:
+        make_node_secrets_directory(Path(inventory.secrets))
         make_directory(folder)
         for name, data, mode in pair.files(node):
             write_atomic(folder / name, data, mode)

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from plasmatui.base.gitignore import ignore_file_in_git
 from plasmatui.importing import values
 from plasmatui.importing.machine import ListedBmc, ListedMachine, NixosDetails
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
@@ -104,6 +105,7 @@ class PasswordReferences:
         """
         for path, password in self.password_by_file.items():
             make_private(path.parent)
+            ignore_file_in_git(path)
             try:
                 descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
             except FileExistsError:

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from plasmatui.base.hostnames import canonical_host
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT, SERVICES, VENDOR_LOGINS
-from plasmatui.inventory.exposure import Risk, exposure, risks
+from plasmatui.inventory.exposure import Risk, exposure, risks, tracked_secrets
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.interfaces import Interface
 from plasmatui.inventory.inventory import Inventory, Network
@@ -26,6 +26,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import Secret, SecretError
 from plasmatui.inventory.sections.bmcs import jump_host
 from plasmatui.inventory.source import Places
+from plasmatui.text import clean_line
 from plasmatui.units import join_first_few
 
 STABLE_DISKS = ("/dev/disk/by-id/", "/dev/disk/by-path/", "/dev/mapper/", "/dev/md/")
@@ -471,6 +472,12 @@ def _check_secrets_outside_flake(inventory: Inventory, places: Places, problems:
         )
 
 
+def _check_secrets_outside_git(inventory: Inventory, places: Places, problems: Problems) -> None:
+    if tracked := [clean_line(str(file)) for file in tracked_secrets(inventory)]:
+        text = f"git tracks these secrets: {join_first_few(tracked)}. Run `git rm --cached` for them"
+        problems.error(place_of(places, "secrets"), f"{text}, and change those that were pushed")
+
+
 def firmware_modes(inventory: Inventory, places: Places, problems: Problems) -> None:
     """Warn of IPMI nodes without a firmware mode. Over IPMI a BMC reports BIOS until a mode was set."""
     if names := [name for name, bmc in inventory.bmcs.items() if bmc.driver == "ipmi" and not bmc.firmware]:
@@ -557,5 +564,6 @@ CHECKS = (
 )
 
 FIRMWARE = Check("firmware", "every IPMI node has its firmware mode", firmware_modes)
+SECRETS_IN_GIT = Check("secrets-in-git", "git tracks no plain secret", _check_secrets_outside_git)
 CREDENTIALS = Check("credentials", "BMC passwords set, not factory defaults", credentials)
 CLUSTER_ACCESS = Check("cluster-access", "the cluster's CA and token can be read", cluster_access)

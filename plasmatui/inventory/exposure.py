@@ -1,10 +1,14 @@
-"""Find the secret files that nix would copy into its store with the flake, where every user can read them."""
+"""Find the secret files that nix would copy into its store with the flake, where every user can read them.
+
+Also find those that git tracks.
+"""
 
 from __future__ import annotations
 
 import contextlib
 import os
 import re
+import stat
 import subprocess
 from enum import Enum, auto
 from pathlib import Path
@@ -18,6 +22,7 @@ from plasmatui.inventory.secret_paths import (
     private_folder,
     secret_paths,
 )
+from plasmatui.inventory.secrets import secrets_in
 from plasmatui.text import clean_line
 from plasmatui.units import join_first_few
 
@@ -52,10 +57,12 @@ _ENCRYPTED_KEY_RE: Final = re.compile(
 class Risk(Enum):
     """How likely a copied file is to expose a secret.
 
-    Only what is certainly a secret stops a build. No list of harmless files is complete, so the rest warns.
+    A secret stops a build, and so does a file that other users cannot read now. No list of harmless files is complete,
+    so the rest warns.
     """
 
     SECRET = auto()
+    PRIVATE = auto()
     HAS_PASSPHRASE = auto()
     UNKNOWN = auto()
 
@@ -63,10 +70,17 @@ class Risk(Enum):
 def risks(inventory: Inventory) -> dict[Path, Risk]:
     """Return the risk of each file in a secret path that nix would copy, except for files known to be harmless."""
     copied, _ = _files_nix_would_copy(inventory)
-    files = [file for file in copied if os.path.isfile(file) and not os.path.islink(file)]
+    return _risks_of_files(inventory, copied)
+
+
+def _risks_of_files(inventory: Inventory, paths: list[Path]) -> dict[Path, Risk]:
+    files = [file for file in paths if os.path.isfile(file) and not os.path.islink(file)]
     known_secrets = _known_secret_paths(inventory) if files else set()
     risk_by_file = {}
     for file in files:
+        if file == inventory.path.resolve():
+            risk_by_file[file] = _risk_by_mode(file)
+            continue
         text = _read_file_start(file)
         is_key = bool(_PRIVATE_KEY_RE.search(text))
         if not is_key and (file.name.endswith(_HARMLESS_NAME_SUFFIXES) or _HARMLESS_CONTENT_RE.search(text)):
@@ -76,14 +90,39 @@ def risks(inventory: Inventory) -> dict[Path, Risk]:
         elif is_key or known_secrets.intersection((file, *file.parents)):
             risk_by_file[file] = Risk.SECRET
         else:
-            risk_by_file[file] = Risk.UNKNOWN
+            risk_by_file[file] = _risk_by_mode(file)
     return risk_by_file
+
+
+def _risk_by_mode(file: Path) -> Risk:
+    with contextlib.suppress(OSError):
+        if file.stat().st_mode & stat.S_IROTH:
+            return Risk.UNKNOWN
+    return Risk.PRIVATE
+
+
+def _has_literal_secret(inventory: Inventory) -> bool:
+    return any(each.literal for each in secrets_in(inventory)) or "access-tokens" in " ".join(
+        inventory.policy.nix_options
+    )
+
+
+def tracked_secrets(inventory: Inventory) -> list[Path]:
+    """Return the plain secret files that the site's git repository tracks. Nothing if git gives no answer."""
+    repository = _repository_of(inventory.path.resolve().parent)
+    inside = [str(path) for path in secret_paths(inventory) if repository in path.parents and os.path.exists(path)]
+    if repository is None or not inside:
+        return []
+    # A file with a filter, such as that of git-crypt, is encrypted in the repository.
+    unfiltered = [f":(literal,attr:!filter){path}" for path in inside]
+    tracked = _list_tracked_files(repository, ["--", *unfiltered]) or []
+    return [file for file, risk in _risks_of_files(inventory, tracked).items() if risk is Risk.SECRET]
 
 
 def exposed_files(inventory: Inventory, *, with_passphrase: bool = False) -> list[Path]:
     """Return the unprotected secret files that nix would copy, or with `with_passphrase` the protected keys."""
-    wanted = Risk.HAS_PASSPHRASE if with_passphrase else Risk.SECRET
-    return [file for file, risk in risks(inventory).items() if risk is wanted]
+    wanted = (Risk.HAS_PASSPHRASE,) if with_passphrase else (Risk.SECRET, Risk.PRIVATE)
+    return [file for file, risk in risks(inventory).items() if risk in wanted]
 
 
 def _known_secret_paths(inventory: Inventory) -> set[Path]:
@@ -96,6 +135,8 @@ def _known_secret_paths(inventory: Inventory) -> set[Path]:
     own_files = (private / "id_ed25519", private / "environment", passwords / "bmc", passwords / "console")
     paths += filter(os.path.isfile, own_files)
     paths += backup_folders(inventory)
+    paths.append(inventory.path.resolve().parent / "secrets" / "bmc")
+    paths += [top / name for top in node_secrets(inventory) for name in ("bmc", "_old", "_new")]
     return {Path(os.path.realpath(each)) for each in paths}
 
 
@@ -113,24 +154,35 @@ def _files_nix_would_copy(inventory: Inventory) -> tuple[list[Path], bool]:
     flake = inventory.flake_directory
     if flake is None or not os.path.isfile(flake / inventory.flake_file):
         return [], True
-    above = () if inventory.flake.startswith("path:") else (flake, *flake.parents)
-    repository = next((each for each in above if os.path.exists(each / ".git")), None)
-    inside = [
-        path for path in secret_paths(inventory) if (repository or flake) in path.parents and os.path.exists(path)
-    ]
+    repository = None if inventory.flake.startswith("path:") else _repository_of(flake)
+    paths = secret_paths(inventory)
+    if (repository or flake) in inventory.path.resolve().parents and _has_literal_secret(inventory):
+        paths.append(inventory.path.resolve())
+    inside = [path for path in paths if (repository or flake) in path.parents and os.path.exists(path)]
     if repository is None or not inside:
         return _with_contents(inside), True
-    argv = ["git", "--literal-pathspecs", "-C", str(repository), "ls-files", "-z"]
-    if "submodules=1" in inventory.flake or re.search(
+    has_submodules = "submodules=1" in inventory.flake or re.search(
         rb"self\W+submodules\s*=\s*true", _read_file_start(flake / inventory.flake_file)
-    ):
-        argv.append("--recurse-submodules")
-    argv += ["--", *map(str, inside)]
+    )
+    options = ["--recurse-submodules"] if has_submodules else []
+    tracked = _list_tracked_files(repository, [*options, "--", *(f":(literal){path}" for path in inside)])
+    if tracked is None:
+        return _with_contents(inside), False  # newer versions of nix read a repository without git
+    return tracked, True
+
+
+def _repository_of(folder: Path) -> Path | None:
+    return next((each for each in (folder, *folder.parents) if os.path.exists(each / ".git")), None)
+
+
+def _list_tracked_files(repository: Path, arguments: list[str]) -> list[Path] | None:
+    """Return what `git ls-files` lists, or None if it fails."""
+    argv = ["git", "-C", str(repository), "ls-files", "-z", *arguments]
     try:
         listed = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=GIT_TIMEOUT, check=True)
     except (OSError, subprocess.SubprocessError):
-        return _with_contents(inside), False  # newer versions of nix read a repository without git
-    return [repository / os.fsdecode(name) for name in listed.stdout.split(b"\0") if name], True
+        return None
+    return [repository / os.fsdecode(name) for name in listed.stdout.split(b"\0") if name]
 
 
 def _with_contents(paths: list[Path]) -> list[Path]:
@@ -154,4 +206,8 @@ def exposure(inventory: Inventory) -> str:
     )
     if not any(flake in file.parents for file in files):
         advice = f"Run `git rm --cached` for them, or write `flake: path:{flake}`, so that nix copies only that folder"
+    if files == [inventory.path.resolve()]:
+        advice = "Write each secret of this inventory as `{file: PATH}`, with a file outside the flake"
+    elif Risk.SECRET not in risks(inventory).values():
+        advice += ". If a file holds no secret, run `chmod o+r` for it"
     return f"nix would copy secrets with the flake into its store, where everybody can read them: {named}. {advice}"

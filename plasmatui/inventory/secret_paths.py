@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.gitignore import EVERYTHING, ignore_file_in_git, ignore_in_git
+from plasmatui.inventory import initrd
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.paths import NoHomeError, config_dir, engine_paths, make_directory, site_known_hosts
 
@@ -13,6 +16,20 @@ ROTATED_KEYS: Final = "id_ed25519-*"
 """The names that `sshkeys rotate` gives to later keys of a site."""
 
 _KEY_STORE_MARKER_FILE: Final = ".plasmatui-host-keys"
+
+_OUR_NODE_SECRETS: Final = (
+    "/_ca/",
+    "/_new/",
+    "/_old/",
+    "/_retired/",
+    "/bmc/",
+    "/*/*-cert.pem",
+    "/*/*-key.pem",
+    "/*/ssh_host_*_key",
+    f"/*/{initrd.HOST_KEY}",
+    f"/*/{initrd.DISK_KEY}",
+)
+"""What git must ignore in the `secrets` directory. The user may track encrypted files beside these."""
 
 
 def private_folder(inventory: Path) -> Path:
@@ -38,10 +55,31 @@ def create_key_store(inventory: Path) -> Path:
     """Create the directory for the nodes' private host keys (`key_store`). Raises OSError."""
     store = private_folder(inventory) / "secrets"
     make_directory(store)
-    if not os.path.lexists(store / ".gitignore"):  # a site of an earlier version has none of its own
-        (store / ".gitignore").write_text("*\n")
+    ignore_in_git(store, EVERYTHING)
     (store / _KEY_STORE_MARKER_FILE).touch()
     return store
+
+
+def make_node_secrets_directory(directory: Path) -> None:
+    """Create the directory with a folder of secrets for each node, and keep ours out of git. Raises OSError."""
+    make_directory(directory)
+    ignore_in_git(directory, *_OUR_NODE_SECRETS)
+
+
+def ignore_existing_secrets_in_git(inventory: Inventory) -> None:
+    """Keep the secrets out of git that the user or an earlier version has stored. Skip folders that are read-only."""
+    site = inventory.path.resolve().parent
+    for directory in filter(os.path.isdir, node_secrets(inventory)):
+        with contextlib.suppress(OSError):
+            ignore_in_git(directory, *_OUR_NODE_SECRETS)
+    backups = {site / "backups" / each.relative_to(site / "backups").parts[0] for each in backup_folders(inventory)}
+    for directory in filter(os.path.isdir, (site / "secrets" / "bmc", *backups)):
+        with contextlib.suppress(OSError):
+            ignore_in_git(directory, EVERYTHING)
+    for file in map(Path, inventory.secret_files):
+        with contextlib.suppress(OSError):
+            if site in file.parent.parents and not file.parent.stat().st_mode & 0o077:  # as `import --secrets` makes it
+                ignore_file_in_git(file)
 
 
 def node_secrets(inventory: Inventory) -> list[Path]:

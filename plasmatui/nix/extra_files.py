@@ -28,6 +28,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from plasmatui.base.files import sync_directory, temporary_file_beside
+from plasmatui.base.gitignore import ignore_in_git, pattern_of
 from plasmatui.inventory import initrd, values
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import create_key_store, lacks_its_secrets, node_secrets, private_folder
@@ -358,9 +359,10 @@ def _generate_private_key() -> bytes:
 def _store_key_if_missing(path: Path, private: bytes) -> bytes:
     """Write the key `private` to `path` and return it. If the file already exists, return the key in it instead."""
     try:
-        make_directory(path.parent)
         if os.path.lexists(path):
             return _read_file(path)
+        make_directory(path.parent)
+        ignore_in_git(path.parent.parent, f"/*{pattern_of(path.name)}")
         # The key gets its name only when it is whole. Unlike a rename, a link never replaces another process's key.
         with temporary_file_beside(path, private) as whole:
             try:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -13,6 +12,7 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.base.files import write_atomic
+from plasmatui.base.gitignore import pattern_of
 from plasmatui.certs.sshkeys import create_key_if_missing
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import read_text
@@ -95,7 +95,7 @@ class SetupFiles:
         if os.path.lexists(file := folder / ".gitignore") or self.was_created(file) or not os.access(folder, os.W_OK):
             return
         paths = (str(path.relative_to(folder)) for path in secret_paths(inventory) if folder in path.parents)
-        patterns = ("/" + re.sub(r"[\\*?\[ ]", r"\\\g<0>", path) for path in paths)
+        patterns = map(pattern_of, paths)
         lines = (
             "# Secrets. A clone lacks them, so back them up in another way.",
             *patterns,
@@ -172,6 +172,8 @@ class SetupFiles:
             make_directory(target.parent)
             shutil.move(path, target)
         with contextlib.suppress(OSError):  # it is not there, or has other passwords
+            if os.listdir(self.passwords_directory) == [".gitignore"]:
+                (self.passwords_directory / ".gitignore").unlink()
             self.passwords_directory.rmdir()
         self._record_file.unlink(missing_ok=True)
         return kept if created else None

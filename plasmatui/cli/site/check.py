@@ -37,6 +37,7 @@ def check(settings: Settings, online: bool, only: tuple[str, ...], dhcp_probe: s
     from plasmatui.flake.firewall_warnings import FIREWALL_CHECK
     from plasmatui.flake.ignored_keys import IGNORED_KEYS_CHECK
     from plasmatui.flake.user_modules import UNUSED_MODULES_CHECK
+    from plasmatui.inventory.checks import SECRETS_IN_GIT
     from plasmatui.inventory.report import check as check_file
     from plasmatui.offline.console_password import CONSOLE_PASSWORD_CHECK
     from plasmatui.offline.host_keys_check import HOST_KEYS_CHECK
@@ -50,6 +51,7 @@ def check(settings: Settings, online: bool, only: tuple[str, ...], dhcp_probe: s
             UNUSED_MODULES_CHECK,
             FIREWALL_CHECK,
             HOST_KEYS_CHECK,
+            SECRETS_IN_GIT,
             CONSOLE_PASSWORD_CHECK,
             RENDERABLE_CHECK,
         ),

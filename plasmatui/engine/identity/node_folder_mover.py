@@ -25,6 +25,7 @@ from plasmatui.flake.deployed_settings import source_inventory_name
 from plasmatui.inventory.copies import original_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold
+from plasmatui.inventory.secret_paths import ignore_existing_secrets_in_git
 from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.command import CommandError
 from plasmatui.operations.runner.pending_renames_record import (
@@ -58,6 +59,7 @@ class NodeFolderMover:
         self._inventory = inventory
         self._reload_lock = reload_lock
         self._move_problem = ""
+        self._inventory_with_ignored_secrets: Inventory | None = None
 
     async def original_inventory_path(self) -> Path | None:
         """Return the path of the site's original inventory if this engine runs on a copy of it, else None."""
@@ -79,6 +81,13 @@ class NodeFolderMover:
         with contextlib.suppress(CommandError):  # each login to a node reports it
             if self._host_keys.names_with_keys() and await self.original_inventory_path() is None:
                 await self._host_keys.sync_files()
+
+    async def ignore_secrets_in_git(self) -> None:
+        """Keep the site's existing secrets out of git, once for each reading of the inventory."""
+        inventory = self._inventory()
+        if inventory is not self._inventory_with_ignored_secrets and await self.original_inventory_path() is None:
+            self._inventory_with_ignored_secrets = inventory
+            await asyncio.to_thread(ignore_existing_secrets_in_git, inventory)
 
     async def warnings(self, nodes: Collection[str]) -> list[str]:
         """Return warnings about `nodes` whose folders have not moved yet.

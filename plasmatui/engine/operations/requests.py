@@ -203,6 +203,7 @@ class OperationRequests:
         if builds_from_flake(order):
             await self._node_files.require_folders_moved(nodes)
         await self._node_files.save_host_keys()
+        await self._node_files.ignore_secrets_in_git()
 
     async def _replan_if_changed(
         self,

@@ -14,6 +14,7 @@ from collections import Counter
 from functools import partial
 from pathlib import Path
 
+from plasmatui.base.gitignore import ignore_file_in_git
 from plasmatui.base.hostnames import canonical_host
 from plasmatui.bmc import password_change_verification
 from plasmatui.bmc.controller import BmcError, Controller, PasswordChangeRequiredError
@@ -248,6 +249,7 @@ def _write_password_file(work: NodeWork, directory: Path) -> str:
     path = directory / f"{work.node}-{work.unique_operation_mark}"
     try:
         make_private(directory)
+        ignore_file_in_git(path)
         if path.exists() and path.stat().st_size > PASSWORD_CHARS:
             return str(path)
         with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600), "w", encoding="ascii") as file:

@@ -16,6 +16,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from plasmatui import units
+from plasmatui.base.gitignore import ignore_file_in_git
 from plasmatui.certs.authorized_keys import has_key, with_key, without_key
 from plasmatui.certs.sshkeys import (
     KeyFileError,
@@ -215,10 +216,15 @@ def _new_key_comment(order: SshKeysRotateOrder) -> str:
     return read_provisioning_key(order.old).comment or "provisioning"
 
 
+def _create_key_outside_git(order: SshKeysRotateOrder) -> None:
+    create_key_if_missing(order.new, _new_key_comment(order))
+    ignore_file_in_git(Path(os.path.expanduser(order.new)))
+
+
 async def _make_new_key(work: NodeWork, order: SshKeysRotateOrder) -> None:
     try:
-        await asyncio.to_thread(create_key_if_missing, order.new, _new_key_comment(order))
-    except KeyFileError as error:
+        await asyncio.to_thread(_create_key_outside_git, order)
+    except (KeyFileError, OSError) as error:
         raise NodeFailedError("ssh-refused", f"{work.node}: {error}") from None
 
 

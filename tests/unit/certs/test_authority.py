@@ -117,6 +117,7 @@ def test_modes_and_places(inventory: Inventory) -> None:
     os.umask(0o022)
     issued(inventory, ("node01",))
     assert modes(Path(inventory.secrets)) == {
+        ".gitignore": "0600",
         "_ca": "0700", "_ca/ca-key.pem": "0600", "_ca/ca-cert.pem": "0644",
         "node01": "0700", "node01/node01-key.pem": "0400", "node01/node01-cert.pem": "0644",
         "node01/ca-cert.pem": "0644",

@@ -177,7 +177,7 @@ def test_into_keeps_a_password_that_differs_from_the_inventorys(
     Path("new.csv").write_text(f"name,bmc,bmc password\nn2,192.0.2.2,{listed}\n")
     assert run(["import", "new.csv", "--into", "inventory.yaml", "--write", "--secrets", "secrets"]) == 0
     assert load(Path("inventory.yaml")).bmcs["n2"].password.reveal() == listed
-    assert [path.name for path in Path().glob("secrets/*")] == files
+    assert [path.name for path in Path().glob("secrets/[!.]*")] == files
 
 
 @pytest.mark.parametrize(("known", "listed", "is_new"), [("", "1", False), ("1", "", False), ("1", "2", True)])

@@ -4,8 +4,12 @@ import subprocess
 
 import pytest
 
-from plasmatui.inventory.exposure import exposed_files, exposure
+from plasmatui.base.gitignore import ignore_in_git
+from plasmatui.certs.issue import issue_certificates, plan_certificates
+from plasmatui.inventory.exposure import exposed_files, exposure, tracked_secrets
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.secret_paths import ignore_existing_secrets_in_git
+from plasmatui.inventory.secrets import Secret
 from plasmatui.nix.extra_files import inspect_secrets, with_host_key
 from plasmatui.nix.key_paths import KeyLocations
 from plasmatui.paths import config_dir
@@ -32,6 +36,7 @@ def repository(folder, files):
     for name, text in files.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text)
+        (folder / name).chmod(0o644)
     git(folder, "init")
     git(folder, "add", ".")
 
@@ -125,5 +130,72 @@ def test_a_backup_in_the_sites_own_flake_is_refused(tmp_path, header, refused):
     (tmp_path / "backups/monday/a").mkdir(parents=True)
     for name in ("flake.nix", f"backups/monday/{header}", "backups/monday/a/etcd.snapshot"):
         (tmp_path / name).write_text("text")
+        (tmp_path / name).chmod(0o644)
     (tmp_path / "inventory.yaml").write_text(f"{HEAD}flake: path:.\n")
     assert bool(exposure(load(tmp_path / "inventory.yaml"))) == refused
+
+
+@pytest.mark.parametrize(
+    ("password", "mode", "refused"),
+    [("hunter2", 0o600, True), ("hunter2", 0o644, False), ("{env: PW}", 0o600, False), ("''", 0o600, False)],
+)
+def test_a_private_inventory_with_a_password_is_not_copied_with_its_flake(tmp_path, password, mode, refused):
+    (tmp_path / "flake.nix").touch()
+    (file := tmp_path / "inventory.yaml").write_text(
+        f"{HEAD}flake: path:.\nbmc_defaults: {{password: {password}}}\n".replace("{a: {}}", "{a: {bmc: 192.0.2.1}}")
+    )
+    file.chmod(mode)
+    assert ("{file: PATH}" in exposure(load(file))) == refused
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize(("text", "refused"), [("plain", True), ("age-encryption.org/v1", False)])
+def test_a_private_file_among_the_secrets_is_not_copied_unless_it_is_encrypted(tmp_path, text, refused):
+    files = {"inventory.yaml": f"{HEAD}flake: ./flake\nsecrets: secrets\n", "flake/flake.nix": "", "secrets/db": text}
+    repository(tmp_path, files)
+    (tmp_path / "secrets/db").chmod(0o600)
+    assert ("chmod o+r" in exposure(load(tmp_path / "inventory.yaml"))) == refused
+
+
+@pytest.mark.needs("git")
+def test_git_takes_no_key_that_was_made_in_a_site_written_by_hand(tmp_path):
+    (file := tmp_path / "inventory.yaml").write_text(f"{HEAD}secrets: secrets\n")
+    (tmp_path / "secrets").mkdir(0o700)
+    with_host_key(inspect_secrets("a", inventory := load(file)), KeyLocations())
+    issue_certificates(inventory, plan_certificates(inventory, ("a",), renew=False), Secret())
+    repository(tmp_path, {"secrets/a/db.age": "", "secrets/db.age": ""})
+    assert git(tmp_path, "ls-files") == ["inventory.yaml", "secrets/a/db.age", "secrets/db.age"]
+
+
+@pytest.mark.needs("git")
+def test_existing_secrets_are_ignored_and_the_users_own_lines_stay(tmp_path):
+    ours = [
+        "secrets/bmc/a-1",
+        "secrets/_ca/ca-key.pem",
+        "secrets/a/a-key.pem",
+        "backups/monday/a/manifest.json",
+        "pw/bmc",
+    ]
+    head = HEAD.replace("{a: {}}", "{a: {bmc: {address: 192.0.2.1, password: {file: pw/bmc}}}}")
+    files = {
+        "inventory.yaml": f"{head}secrets: secrets\n",
+        "secrets/.gitignore": "!/*/disk.key",
+        "secrets/a/disk.key": "x",
+    }
+    repository(tmp_path, files | dict.fromkeys(ours, "text"))
+    (tmp_path / "pw").chmod(0o700)
+    git(tmp_path, "rm", "-r", "--cached", ".")
+    ignore_existing_secrets_in_git(load(tmp_path / "inventory.yaml"))
+    git(tmp_path, "add", ".")
+    assert git(tmp_path, "ls-files") == list(files)
+    before = (tmp_path / "secrets/.gitignore").read_text()
+    ignore_in_git(tmp_path / "secrets", "/bmc/")
+    assert (tmp_path / "secrets/.gitignore").read_text() == before
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize(("attributes", "tracked"), [("", ["secrets/bmc/a-1"]), ("secrets/** filter=git-crypt", [])])
+def test_a_tracked_secret_is_found_unless_a_filter_encrypts_it(tmp_path, attributes, tracked):
+    files = {".gitattributes": attributes, "secrets/bmc/a-1": "text", "secrets/a/db.age": "age-encryption.org/v1"}
+    repository(tmp_path, {"inventory.yaml": f"{HEAD}secrets: secrets\n", **files})
+    assert tracked_secrets(load(tmp_path / "inventory.yaml")) == [tmp_path / name for name in tracked]

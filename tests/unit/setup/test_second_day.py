@@ -37,7 +37,7 @@ def test_a_new_bmc_is_added_with_the_site_s_login(host, words, name):
     assert host.setup(*BOTH, *words) == 0
     assert host.inventory.read_text().startswith(before)
     assert (passwords(host.inventory), host.logins) == ({"db7": PASSWORD, name: PASSWORD}, ["root", "root"])
-    assert [path.name for path in host.inventory.with_name("passwords").iterdir()] == ["bmc"]
+    assert [path.name for path in host.inventory.with_name("passwords").glob("[!.]*")] == ["bmc"]
 
 
 def test_a_new_bmc_keeps_its_own_login_and_firmware(host, monkeypatch):
