@@ -23,6 +23,7 @@ class BmcConsole:
             `("none",)` if the login is the console.
         host_key: True: must be known; "SHA256:...": must be this one; False: any.
         legacy: also allow old SSH algorithms.
+        unencrypted_input: IPMI only; send keys even if the BMC refuses to encrypt its console.
     """
 
     port: int | None = None
@@ -34,6 +35,7 @@ class BmcConsole:
     enter: tuple[str, ...] = ()
     host_key: str | bool = True
     legacy: bool = False
+    unencrypted_input: bool = False
 
 
 @dataclass(frozen=True)

@@ -130,7 +130,7 @@ async def search_for_bmcs(
     async def probe_target(target: BmcSearchTarget) -> None:
         nonlocal done
         try:
-            if answered := await _probe_target(target, ports):
+            if answered := await _probe_target(target, ports, notify):
                 found[target] = answered
             if not (answered and answered.redfish) and (address := await _find_redfish_address(target, ports)):
                 notify(f"warning: Redfish refuses the name {target.host}, but answers at {address}. Use that address.")
@@ -164,7 +164,9 @@ async def _find_redfish_address(target: BmcSearchTarget, ports: Mapping[str, int
     return ""
 
 
-async def _probe_target(target: BmcSearchTarget, ports: Mapping[str, int]) -> DiscoveredBmc | None:
+async def _probe_target(
+    target: BmcSearchTarget, ports: Mapping[str, int], notify: Callable[[str], None]
+) -> DiscoveredBmc | None:
     """Probe one target. A port without a driver may be that of IPMI or of Redfish."""
     host, redfish_port = target.host, target.port or ports["redfish"]
     ipmi_port = ports["ipmi"] if target.driver == "redfish" else target.port or ports["ipmi"]
@@ -180,7 +182,14 @@ async def _probe_target(target: BmcSearchTarget, ports: Mapping[str, int]) -> Di
     if redfish is None and announced not in (None, redfish_port):
         redfish_port = announced
         redfish = await protocol_detection.probe_redfish(host, redfish_port)
-    if redfish is None or (target.needs_tls and redfish.tls_setting == "tls: false"):
+    if redfish and redfish.tls_setting == "tls: false" and not _may_use_plain_http(target, redfish_port, ports):
+        place = host_and_port(host, redfish_port)
+        notify(
+            f"warning: Redfish at {place} has no TLS, and is skipped. To send it the password unencrypted, name it as "
+            f"http://{place}"
+        )
+        redfish = None
+    if redfish is None:
         return DiscoveredBmc(host, True, None, ipmi_port) if ipmi and not target.driver else None
     if not ipmi and ipmi_port != ports["ipmi"]:  # its console needs IPMI
         ipmi = await protocol_detection.probe_ipmi(host, ipmi_port := ports["ipmi"])
@@ -192,6 +201,12 @@ async def _probe_target(target: BmcSearchTarget, ports: Mapping[str, int]) -> Di
         system=target.system,
         ipmi_port=ipmi_port,
     )
+
+
+def _may_use_plain_http(target: BmcSearchTarget, port: int, ports: Mapping[str, int]) -> bool:
+    """Whether the user has named this address and port. Any device of a network could ask for the password."""
+    is_port_named = port == target.port or port == ports["redfish"] != DEFAULT_PORT_BY_PROTOCOL["redfish"]
+    return target.is_named_by_user and is_port_named and not target.needs_tls
 
 
 def _with_service_root_data(bmc: DiscoveredBmc) -> DiscoveredBmc:

@@ -237,7 +237,7 @@ class SolConsole:
     def __init__(
         self, bmc: SolCommandSender, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None]
     ) -> None:
-        self.notice = ""
+        self._is_encrypted = True
         self.may_be_left_active = False  # the link has ended, but the BMC may still count it as ours
         self._bmc = bmc
         self._on_data, self._on_down = on_data, on_down
@@ -247,6 +247,10 @@ class SolConsole:
         self._owner_check_task: asyncio.Task[None] | None = None
         self._last_packet_at = 0.0
         self._has_ended = False
+
+    @property
+    def notice(self) -> str:
+        return "" if self._is_encrypted else UNENCRYPTED_NOTICE
 
     async def open(self, *, takeover: bool) -> None:
         """Activate SOL.
@@ -261,7 +265,7 @@ class SolConsole:
             raise self._bmc.error("bmc-reset", "lost the session while its console was opened")
         loop = asyncio.get_running_loop()
         self._session, self._last_packet_at = session, loop.time()
-        send = partial(session.send_sol, encrypted=not self.notice)
+        send = partial(session.send_sol, encrypted=self._is_encrypted)
         self._link = SolLink(send, self._on_data, self._on_link_ended, loop.call_later, _chunk_size(data))
         session.sol_handler = self._on_payload
         self._owner_check_timer = loop.call_later(OWNER_CHECK_INTERVAL, self._schedule_owner_check)
@@ -270,10 +274,17 @@ class SolConsole:
         """Queue `data` as input to the machine.
 
         Raises:
-            BmcError: "rejected": more than `MAX_QUEUED_BYTES` bytes are waiting.
+            BmcError: "rejected": more than `MAX_QUEUED_BYTES` bytes are waiting, or the input would go
+                unencrypted, and the inventory does not allow that.
         """
         if self._link is None:
             return
+        if not self._is_encrypted and not self._bmc.target.console.unencrypted_input:
+            raise self._bmc.error(
+                "rejected",
+                "does not encrypt its console, so keys are not sent. To allow them, set "
+                "`console: {unencrypted_input: true}`",
+            )
         if self._link.queued_bytes + len(data) > MAX_QUEUED_BYTES:
             raise self._bmc.error("rejected", "accepts input too slowly, so the last input was not sent")
         self._link.write(data)
@@ -329,12 +340,12 @@ class SolConsole:
 
     async def _activate(self, takeover: bool) -> bytes:
         for _ in range(4):
-            how = _SIGN_ONLY if self.notice else _ENCRYPT_AND_SIGN
+            how = _ENCRYPT_AND_SIGN if self._is_encrypted else _SIGN_ONLY
             reply = await self._bmc.command(NETFN_APP, _ACTIVATE_PAYLOAD, _SOL_INSTANCE + how)
             if reply.code == 0:
                 return reply.data
-            if reply.code == _ENCRYPTION_UNAVAILABLE and not self.notice:
-                self.notice = UNENCRYPTED_NOTICE
+            if reply.code == _ENCRYPTION_UNAVAILABLE and self._is_encrypted:
+                self._is_encrypted = False
                 continue
             if reply.code not in (_ACTIVE_ELSEWHERE, _ACTIVATION_LIMIT_REACHED):
                 raise self._activation_error(reply.code)

@@ -13,7 +13,19 @@ from plasmatui.inventory.machines import BmcConsole, BmcEntry
 from plasmatui.inventory.sections.references import read_secret
 from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence
 
-CONSOLE_KEYS = ("command", "telnet", "tcp", "ssh", "port", "username", "password", "enter", "host_key", "legacy")
+CONSOLE_KEYS = (
+    "command",
+    "telnet",
+    "tcp",
+    "ssh",
+    "port",
+    "username",
+    "password",
+    "enter",
+    "host_key",
+    "legacy",
+    "unencrypted_input",
+)
 CONSOLE_KINDS = ("command", "telnet", "tcp", "ssh")
 BY_BMC, NO_CONSOLE = "ipmi", "none"
 THE_BMC = "bmc"
@@ -63,6 +75,7 @@ def read_console(
         enter=tuple(line for line, _ in section.each("enter", text)) or base.enter,
         host_key=section.get("host_key", _read_host_key, base.host_key),
         legacy=section.get("legacy", fields.boolean, base.legacy),
+        unencrypted_input=section.get("unencrypted_input", fields.boolean, base.unencrypted_input),
     )
 
 

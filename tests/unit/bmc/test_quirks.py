@@ -9,6 +9,7 @@ import pytest
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.ipmi import session
 from plasmatui.bmc.ipmi.status_codes import IpmiReply
+from plasmatui.inventory.machines import BmcConsole
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.words import Power, PowerAction
@@ -189,6 +190,18 @@ async def test_a_console_without_encryption_works_and_says_so() -> None:
         assert "without encryption" in console.notice
         await bmc.request_power_action(PowerAction.ON)
         await until(lambda: len(heard) > 200)
+        with pytest.raises(BmcError, match="unencrypted_input: true"):
+            console.write(b"root\r")
+        await console.close()
+
+
+async def test_keys_reach_an_unencrypted_console_if_the_inventory_allows_it() -> None:
+    async with LabRack(RackOptions(nodes=1, on=1, speed=50, faults={"node01": "sol-plain"})) as rack:
+        heard = bytearray()
+        bmc = rack.controller(console=BmcConsole(unencrypted_input=True))
+        console = await bmc.open_console(heard.extend, lambda *_: None, takeover=False)
+        console.write(b"root\r")
+        await until(lambda: b"Password:" in heard)
         await console.close()
 
 

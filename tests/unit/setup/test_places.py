@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
@@ -11,7 +12,13 @@ from plasmatui.bmc.protocol_detection import RedfishService
 from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
 from plasmatui.model.bmc import FruField
-from plasmatui.offline.discovery import SUSHY_MAKER, DiscoveredBmc, search_for_bmcs, with_hardware_inventory
+from plasmatui.offline.discovery import (
+    DEFAULT_PORT_BY_PROTOCOL,
+    SUSHY_MAKER,
+    DiscoveredBmc,
+    search_for_bmcs,
+    with_hardware_inventory,
+)
 from plasmatui.offline.search_targets import BmcSearchTarget, SearchTargetError, parse_search_targets
 from tests.unit.setup.conftest import OPTIONS
 
@@ -40,7 +47,7 @@ def test_a_wrong_place_is_refused_without_its_password(word):
     assert "hunter2" not in str(raised.value)
 
 
-async def test_a_service_without_tls_is_not_taken_for_an_https_url(monkeypatch):
+async def test_a_service_without_tls_is_taken_only_at_an_address_and_port_that_were_named(monkeypatch):
     async def plain(*_):
         return RedfishService("tls: false")
 
@@ -53,6 +60,13 @@ async def test_a_service_without_tls_is_not_taken_for_an_https_url(monkeypatch):
         ["https://127.0.0.1:8001", "http://127.0.0.1:8002", "127.0.0.1:8002", "127.0.0.1:8003"]
     )
     assert [each.port for each in await search_for_bmcs(places, 500, lambda *_: None)] == [8002, 8003]
+    monkeypatch.setattr(protocol_detection, "find_port_by_ssdp", lambda *_: asyncio.sleep(0, None))
+    warnings = []
+    unnamed = parse_search_targets(["127.0.0.8/31", "127.0.0.10"])
+    assert await search_for_bmcs(unnamed, 500, lambda *_: None, notify=warnings.append) == ()
+    assert sorted(each.rpartition(" ")[2] for each in warnings) == [f"http://127.0.0.{last}:443" for last in (10, 8, 9)]
+    ports = DEFAULT_PORT_BY_PROTOCOL | {"redfish": 8000}
+    assert [each.address for each in await search_for_bmcs(unnamed, 500, lambda *_: None, ports)] == ["127.0.0.10"]
 
 
 def test_a_name_that_leads_to_the_internet_is_not_asked(host, monkeypatch):
