@@ -124,6 +124,11 @@ class NodeManifest(msgspec.Struct, frozen=True):
     parts: tuple[BackupPart, ...]
     version: int = BACKUP_FORMAT_VERSION
 
+    @property
+    def service_parts(self) -> tuple[BackupPart, ...]:
+        """The archives with the data of services, as opposed to the configuration."""
+        return tuple(part for part in self.parts if part.service != ETC_NIXOS_PART)
+
     def part(self, service: str) -> BackupPart | None:
         return next((part for part in self.parts if part.service == service), None)
 

@@ -92,7 +92,7 @@ async def confirm_service_stopped(clients: ClusterClients, node: str, service: s
     """Check that a service has stopped, and that the cluster works without it. Raises nothing."""
     if service != PLASMAVMC and not clients.inventory.services[service].raft:
         return ClusterConfirmation(True, f"{service} on {node} is stopped")  # systemctl has waited for that
-    still_answers_text = await _describe_if_still_answering(clients, node, service)
+    still_answers_text = await describe_if_still_answering(clients, node, service)
     if still_answers_text:
         return ClusterConfirmation(False, still_answers_text)
     if service == PLASMAVMC:
@@ -100,7 +100,8 @@ async def confirm_service_stopped(clients: ClusterClients, node: str, service: s
     return check_group_works_without(await read_raft_group(clients, service), node)
 
 
-async def _describe_if_still_answering(clients: ClusterClients, node: str, service: str) -> str:
+async def describe_if_still_answering(clients: ClusterClients, node: str, service: str) -> str:
+    """Return how a service answers on its port, or "" if it does not."""
     known = clients.inventory.services[service]
     try:
         answer = await clients.request("GET", node, service, "/health", port=known.health_port)

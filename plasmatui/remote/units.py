@@ -260,7 +260,10 @@ async def read_units(host: Host, wanted: Iterable[str], timeout: float) -> Units
 
 
 async def read_unit(host: Host, name: str, timeout: float) -> Unit:
-    """Read the state of one unit. A unit that the node does not have is inactive. Raises `CommandError`."""
+    """Read the state of one unit. Raises `CommandError`.
+
+    A unit that the node does not have is inactive, which does not show that its service is stopped.
+    """
     return (await read_units(host, (name,), timeout)).get_or_inactive(name)
 
 

@@ -60,7 +60,7 @@ def list_(settings: Settings, directory: Path | None, as_json: bool) -> int:
             values.append({"path": str(path), "error": str(error)})
             continue
         state = "whole" if stored_backup.is_complete else f"partial: {', '.join(stored_backup.missing)} missing"
-        modes = "live" if stored_backup.head.live else "quiesced"
+        modes = _describe_consistency(stored_backup)
         begin = units.time_or_date(stored_backup.head.began_at)
         rows.append(
             (path.name, begin, fold(stored_backup.nodes), units.size(stored_backup.total_bytes), f"{state}, {modes}")
@@ -73,6 +73,15 @@ def list_(settings: Settings, directory: Path | None, as_json: bool) -> int:
     else:
         print_note(sanitise(f"there is no backup in {backups_directory}"))
     return EXIT_OK if not unreadable_count else EXIT_FAILED if unreadable_count == len(values) else EXIT_SOME_FAILED
+
+
+def _describe_consistency(stored_backup: Backup) -> str:
+    """Return whether the services were stopped or running while their data was read."""
+    parts = [part for manifest in stored_backup.nodes.values() for part in manifest.service_parts]
+    running = sorted({part.service for part in parts if not part.quiesced})
+    if stored_backup.head.live or (running and not any(part.quiesced for part in parts)):
+        return "live"
+    return f"quiesced except {', '.join(running)}" if running else "quiesced"
 
 
 @backup.command()

@@ -30,13 +30,14 @@ from plasmatui.backups.manifest import (
     write_json,
 )
 from plasmatui.base.files import write_atomic
-from plasmatui.inventory.inventory import NO_UNIT, Service
+from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import BackupOrder
 from plasmatui.model.words import StepResult
 from plasmatui.operations.backup import consul_snapshots, marker_key
 from plasmatui.operations.backup.backup_plan import (
     STREAM_TIMEOUT,
     complete_plans,
+    must_stop,
     plan_steps,
     plan_waves,
     read_data_to_back_up,
@@ -107,7 +108,7 @@ async def _check_node(work: NodeWork, order: BackupOrder) -> NodeData:
     if await asyncio.to_thread(os.path.exists, directory / work.node / NODE_MANIFEST_FILE):
         text = f"{work.node}: its backup in {directory} is already complete"
         raise NodeFailedError("refused", text, remedy="To make a new one, run `plasmatui backup`.")
-    found = await read_data_to_back_up(work.site, work.node, services_to_back_up(order, work.node, work.site))
+    found = await read_data_to_back_up(order, work.node, work.site)
     await _check_free_space(work, order, found.bytes)
     return found
 
@@ -178,10 +179,9 @@ async def _back_up_service(
     work: NodeWork, order: BackupOrder, node_data: NodeData, data: ServiceData, service: Service, directory: Path
 ) -> None:
     """Copy the data of one service. A service that was running is always started again."""
-    name = service.name
-    active = await temporary_service_stop.is_running_now(work, service)
-    quiesce = active and not order.live
-    quiesced = not (active and order.live) and service.unit != NO_UNIT
+    name, stops = service.name, must_stop(order, service)
+    quiesce = stops and await temporary_service_stop.is_running_now(work, service)
+    quiesced = stops or not (data.active or await temporary_service_stop.is_unit_running(work, service))
     raft = await work.run_cached_read_step(
         f"read-group-{name}", lambda: _read_raft_state(work, order, name), RaftStateAtBackup | None
     )
@@ -193,7 +193,7 @@ async def _back_up_service(
     try:
         if quiesce:
             await temporary_service_stop.stop_service(work, service, lambda: _check_free_space(work, order, data.bytes))
-        elif not order.live:
+        elif stops:
             work.skip_step(f"stop-{name}", "it was not running")
         copy = (
             partial(temporary_service_stop.copy_while_majority_holds, work, service, stream.transfer)
@@ -205,7 +205,7 @@ async def _back_up_service(
         failure = error
     if quiesce and work.history.started_at(f"stop-{name}"):
         await _restart_service(work, service, failure)
-    elif not order.live:
+    elif stops:
         work.skip_step(f"start-{name}", "it was not stopped")
         work.skip_step(f"see-{name}", "it was not stopped")
     if failure is not None:

@@ -41,6 +41,12 @@ def services_to_back_up(order: BackupOrder, node: str, site: SiteAccess) -> tupl
     return tuple(each for each in there if each.data and (not order.services or each.name in order.services))
 
 
+def must_stop(order: BackupOrder, service: Service) -> bool:
+    """Whether a running service is stopped while its data is read."""
+    writes_snapshot = service.kind == "etcd" or service.name in order.snapshots
+    return not (order.live or writes_snapshot or service.unit == NO_UNIT)
+
+
 def plan_steps(order: BackupOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
     """Return the steps: check, wait for the turn, each service, the configuration, the manifest."""
     ssh = f"ssh {node} "
@@ -98,10 +104,10 @@ def plan_steps(order: BackupOrder, node: str, site: SiteAccess) -> tuple[Step, .
 
 
 def _service_steps(order: BackupOrder, service: Service, site: SiteAccess, ssh: str, place: str) -> list[Step]:
-    name, unit = service.name, service.unit_name
+    name, unit, stops = service.name, service.unit_name, must_stop(order, service)
     stream = Step(
         f"stream-{name}",
-        f"Copy the data of {name}" + (" while it is running (the copy is only crash-consistent)" if order.live else ""),
+        f"Copy the data of {name}" + ("" if stops else " while it is running (the copy is only crash-consistent)"),
         f"{ssh}tar --create {service.data} > {place}/{name}.tar",
         STREAM_TIMEOUT,
         proof=f"{place}/{name}.json records the archive's size and SHA-256",
@@ -110,7 +116,7 @@ def _service_steps(order: BackupOrder, service: Service, site: SiteAccess, ssh: 
         needs=(Fact.STOPPED,),
         leaves=Fact.LASTING,
     )
-    if order.live:
+    if not stops:
         return [_read_raft_group_step(name, site), stream]
     return [
         _read_raft_group_step(name, site),
@@ -207,9 +213,11 @@ def _options_problem(order: BackupOrder, site: SiteAccess) -> str:
     return ""
 
 
-async def read_data_to_back_up(site: SiteAccess, node: str, services: tuple[Service, ...]) -> NodeData:
+async def read_data_to_back_up(order: BackupOrder, node: str, site: SiteAccess) -> NodeData:
     """Return the data to back up on the node. Raises as `read_node_data`."""
-    found = await read_node_data(site.hosts().system(node), [each for each in services if each.kind != "etcd"])
+    services = services_to_back_up(order, node, site)
+    to_stop = [each.name for each in services if must_stop(order, each)]
+    found = await read_node_data(site.hosts().system(node), [each for each in services if each.kind != "etcd"], to_stop)
     snapshots = [await read_database_size(site, node, each) for each in services if each.kind == "etcd"]
     return msgspec.structs.replace(found, data=(*found.data, *snapshots))
 
@@ -221,16 +229,18 @@ async def _complete_plan(order: BackupOrder, plan: NodePlan, site: SiteAccess, l
     if order.services and not services:
         return NodePlan(node, skipped=f"{node} runs none of {', '.join(order.services)}")
     try:
-        found = await read_data_to_back_up(site, node, services)
+        found = await read_data_to_back_up(order, node, site)
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(node, skipped=message_with_remedy(error), cause=error.id)
+        refusal = error.id if error.id == "refused" else ""
+        return NodePlan(node, skipped=message_with_remedy(error), error=refusal, cause=error.id)
 
     notes = [f"{node}: {each.service} {units.size(each.bytes)} in {each.path}" for each in found.data]
-    without_unit = {service.name for service in services if service.unit == NO_UNIT}
-    for name in (each.service for each in found.data if not each.active):
-        if name not in without_unit:
+    stopped = {each.service for each in found.data if not each.active}
+    for service in services:
+        name = service.name
+        if name in stopped:
             notes.append(f"{node}: {name} is not running, and the backup will not start it")
-        elif name not in order.snapshots:
+        elif service.unit == NO_UNIT and service.kind != "etcd" and name not in order.snapshots:
             notes.append(
                 f"{node}: systemd does not run {name}, so it is not stopped, and its copy is only crash-consistent"
             )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -12,8 +12,9 @@ import msgspec
 from plasmatui.inventory.catalogue import KINDS
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.nix.generations import SYSTEM_PROFILE
+from plasmatui.operations.drain.missing_unit import missing_unit_error
 from plasmatui.operations.runner.errors import NodeFailedError
-from plasmatui.remote.units import read_unit
+from plasmatui.remote.units import read_units
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -29,7 +30,7 @@ def default_backup_directory(inventory: Inventory) -> str:
 
 
 class ServiceData(msgspec.Struct, frozen=True):
-    """A service's data directory: its real path, its size in bytes, and whether the service runs."""
+    """A service's data directory: its real path, its size in bytes, and whether the service may be running."""
 
     service: str
     path: str
@@ -54,23 +55,24 @@ class NodeData(msgspec.Struct, frozen=True):
         return sum(each.bytes for each in self.data)
 
 
-async def read_node_data(host: Host, services: Sequence[Service]) -> NodeData:
-    """Read from a node what its backup would contain.
+async def read_node_data(host: Host, services: Sequence[Service], to_stop: Collection[str]) -> NodeData:
+    """Read from a node what its backup would contain. `to_stop` names the services that it stops.
 
     Raises:
-        NodeFailedError: "data-missing": a service has no data directory there.
+        NodeFailedError: "data-missing": a service has no data directory there; "refused": one that is
+            to be stopped has no unit there.
         CommandError: the node cannot be queried.
     """
     await host.require_working_shell()
     has = await host.run(("sh", "-c", "command -v zstd"), timeout=COMMAND_TIMEOUT)
     codec = "zstd" if has.status == 0 else "gzip"
     link = await host.run(("readlink", SYSTEM_PROFILE), timeout=COMMAND_TIMEOUT)
-    found = [await _read_service_data(host, service) for service in services]
+    found = [await _read_service_data(host, service, must_stop=service.name in to_stop) for service in services]
     nixos = await real_path(host, NIXOS_CONFIG_DIR, min_depth=1) or ""
     return NodeData(codec, link.out.decode(errors="replace").strip()[:80], tuple(found), nixos)
 
 
-async def _read_service_data(host: Host, service: Service) -> ServiceData:
+async def _read_service_data(host: Host, service: Service, *, must_stop: bool) -> ServiceData:
     path = await real_path(host, service.data)
     if path is None and service.data == KINDS["consul"].data:
         path = await real_path(host, "/var/lib/consul")  # where NixOS keeps it
@@ -78,8 +80,10 @@ async def _read_service_data(host: Host, service: Service) -> ServiceData:
         remedy = f"If its data is elsewhere, set `services.{service.name}.data` in the inventory."
         raise NodeFailedError("data-missing", f"{host.node}: {service.name} has no {service.data}", remedy=remedy)
     size = await directory_bytes(host, path)
-    unit = await read_unit(host, service.unit_name, COMMAND_TIMEOUT)
-    return ServiceData(service.name, path, size, unit.is_running)
+    unit = (await read_units(host, (service.unit_name,), COMMAND_TIMEOUT)).get(service.unit_name)
+    if unit is None and must_stop:
+        raise missing_unit_error(host.node, service)
+    return ServiceData(service.name, path, size, unit is None or unit.is_running)
 
 
 async def real_path(host: Host, path: str, min_depth: int = 2) -> str | None:

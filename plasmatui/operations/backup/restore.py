@@ -30,13 +30,13 @@ from plasmatui.operations.backup.transfer_cancellation import CancellableCopy, S
 from plasmatui.operations.backup.transfer_rate import TransferMeter
 from plasmatui.operations.drain import temporary_service_stop
 from plasmatui.operations.drain.dependent_units import start_dependents
+from plasmatui.operations.drain.missing_unit import read_service_unit
 from plasmatui.operations.etcd import snapshots
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system_host
 from plasmatui.remote.isolated_queries import why_failed
-from plasmatui.remote.units import read_unit
 from plasmatui.text import clean_line, last_lines
 from plasmatui.trace.unexpected_answers import report_skipped_check
 
@@ -121,7 +121,7 @@ async def prepare_restore(
     Return the archives to restore. With `group`, include snapshots of whole raft groups.
 
     Raises:
-        NodeFailedError: "backup-damaged", "no-space", "data-missing".
+        NodeFailedError: "backup-damaged", "no-space", "data-missing", "refused".
     """
     parts, contents = await work.run_read_step("verify-backup", lambda: _verify_backup(work, backup, services, group))
     found = await work.run_cached_read_step(
@@ -205,7 +205,7 @@ async def _check_targets(
                 "free"
             )
             raise NodeFailedError("no-space", text)
-        unit = await read_unit(host, service.unit_name, COMMAND_TIMEOUT)
+        unit = await read_service_unit(host, service, COMMAND_TIMEOUT)
         targets.append(RestoreTarget(part.service, path, unit.is_running))
     return targets
 

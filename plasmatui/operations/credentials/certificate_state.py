@@ -11,6 +11,7 @@ from plasmatui import units
 from plasmatui.base.tls import fingerprint
 from plasmatui.certs.issue import CertificatePair
 from plasmatui.certs.read import Certificate, CertificateError, parse_der, parse_pem, read_certificates
+from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.words import Health
 from plasmatui.operations.credentials.certificate_files import (
     COMMAND_TIMEOUT,
@@ -25,6 +26,7 @@ from plasmatui.operations.credentials.certificate_services import (
     uncheckable_services,
 )
 from plasmatui.operations.credentials.certificates_plan import services_to_rotate
+from plasmatui.operations.drain.missing_unit import missing_unit_error
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.remote.units import read_units
@@ -145,11 +147,20 @@ def _is_foreign_certificate(shown: bytes, current: Certificate, trusted: tuple[C
 
 
 async def read_running_services(node: str, site: SiteAccess, services: tuple[str, ...]) -> frozenset[str]:
-    """Return the services that nobody has stopped. One that has crashed counts, since its certificate may be why."""
+    """Return the services that nobody has stopped. One that has crashed counts, since its certificate may be why.
+
+    Raises:
+        NodeFailedError: "refused": a service answers, but the node does not have its unit.
+    """
+    from plasmatui.cluster.service_order import describe_if_still_answering
+
     if not services:
         return frozenset()
     unit_names = {service: site.inventory().services[service].unit_name for service in services}
     units = await read_units(site.hosts().system(node), unit_names.values(), COMMAND_TIMEOUT)
+    for service, name in unit_names.items():
+        if name != NO_UNIT and not units.get(name) and await describe_if_still_answering(site.cluster(), node, service):
+            raise missing_unit_error(node, site.inventory().services[service])
     return frozenset(service for service, name in unit_names.items() if not units.get_or_inactive(name).is_stopped)
 
 

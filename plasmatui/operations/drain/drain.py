@@ -26,6 +26,7 @@ from plasmatui.operations.drain.cordon_workloads import (
     uncordon_workloads,
 )
 from plasmatui.operations.drain.dependent_units import remember_dependents, start_dependents
+from plasmatui.operations.drain.missing_unit import missing_unit_error, require_service_unit
 from plasmatui.operations.drain.restart_services import (
     NO_SUCH_UNIT_STATUS,
     restart_services_on_failure,
@@ -40,7 +41,7 @@ from plasmatui.operations.recover.unresponsive_node import (
     is_booting,
     wait_until_up_or_dead,
 )
-from plasmatui.operations.runner.errors import NEW_PLAN_ADVICE, NodeCancelledError, NodeFailedError
+from plasmatui.operations.runner.errors import NEW_PLAN_ADVICE, NodeCancelledError, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.node_services import services_of
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plans import find_powered_off
@@ -170,7 +171,30 @@ async def complete_plans(
         again = () if node in emptied else cordon_steps(node, site, again=True)
         return msgspec.structs.replace(previewed[node], steps=(*plan.steps[:1], *again))
 
-    return order, tuple(map(with_needed_steps, plans))
+    async def complete(plan: NodePlan) -> NodePlan:
+        try:
+            if plan.node not in off:
+                await _require_service_units(plan.node, site)
+        except NodeFailedError as error:
+            return NodePlan(plan.node, skipped=message_with_remedy(error), error=error.id)
+        return with_needed_steps(plan)
+
+    return order, tuple(await asyncio.gather(*map(complete, plans)))
+
+
+async def _require_service_units(node: str, site: SiteAccess) -> None:
+    """Raise `NodeFailedError` if the node lacks the unit of a service that a drain must stop."""
+    from plasmatui.cluster.service_order import stop_steps
+
+    stops = stop_steps(services_of(node, site), site.inventory())
+    if not stops:
+        return
+    try:
+        units = await read_units(site.hosts().system(node), [step.unit for step in stops], QUERY_TIMEOUT)
+    except CommandError:
+        return  # the step that stops the first service says why
+    for step in stops:
+        require_service_unit(node, site.inventory().services[step.service], units)
 
 
 async def with_drain_preview(plans: tuple[NodePlan, ...], site: SiteAccess) -> tuple[NodePlan, ...]:
@@ -260,7 +284,7 @@ async def is_drained_and_stopped(node: str, site: SiteAccess) -> bool:
         found = await read_units(site.hosts().system(node), units, QUERY_TIMEOUT)
     except CommandError:
         return True
-    return not any(found.get_or_inactive(name).is_running for name in units)
+    return all(unit is not None and not unit.is_running for unit in map(found.get, units))
 
 
 async def take_out_of_service(work: NodeWork, *, skipped: str = "") -> None:
@@ -294,7 +318,7 @@ async def stop_services(work: NodeWork, *, restores: bool = False, skipped: str 
         await work.run_change_step(
             f"stop-{step.service}",
             partial(_stop_service, work, step),
-            why_undone=partial(why_not_stopped, work, step.unit),
+            why_undone=partial(why_not_stopped, work, step.service, step.unit),
             skipped=skipped,
             restores=restores,
         )
@@ -341,14 +365,21 @@ async def _stop_service(work: NodeWork, step: ServiceStep) -> None:
 
     Raises:
         NodeFailedError: "quorum-lost": the group lost its majority, and the service can still be started again;
-            "service-unhealthy": the service does not stop.
+            "service-unhealthy": the service does not stop; "refused": it answers, but the node does not have its unit.
     """
-    from plasmatui.cluster.service_order import ClusterConfirmation, confirm_service_stopped
+    from plasmatui.cluster.service_order import (
+        ClusterConfirmation,
+        confirm_service_stopped,
+        describe_if_still_answering,
+    )
 
     if work.site.inventory().services[step.service].kind == "etcd":
         await transfer_etcd_leadership(work, step.service)
     await remember_dependents(work, step.unit, SYSTEMCTL_TIMEOUT)
     if not await _run_systemctl(work, "stop", step):
+        # A reinstallation with another profile, or a rollback, meets systems that do not have the service.
+        if await describe_if_still_answering(work.site.cluster(), work.node, step.service):
+            raise missing_unit_error(work.node, work.site.inventory().services[step.service])
         return
     raft = work.site.inventory().services[step.service].raft and not work.is_guard_overridden
     lost = 0
@@ -405,8 +436,8 @@ async def _start_service(work: NodeWork, step: ServiceStep) -> None:
 async def _run_systemctl(work: NodeWork, verb: str, step: ServiceStep) -> bool:
     """Stop or start a service's unit, and return True.
 
-    If the node has no such unit, record a warning and return False, since the unit may just have another name. A
-    missing unit of a raft service or of the VM service is an error.
+    If the node has no such unit, record a warning and return False. A missing
+    unit of a raft service or of the VM service is an error.
     """
     try:
         await run_with_retries(system_host(work), ("systemctl", verb, step.unit), timeout=SYSTEMCTL_TIMEOUT, check=True)

@@ -27,12 +27,15 @@ async def why_not_empty(work: NodeWork, workload: Workload) -> str:
     return await _read_unless_system_is_down(work, read)
 
 
-async def why_not_stopped(work: NodeWork, unit_name: str) -> str:
-    """Read `Fact.STOPPED` for one unit."""
+async def why_not_stopped(work: NodeWork, service: str, unit_name: str) -> str:
+    """Read `Fact.STOPPED` for one service. If the node does not have its unit, the service itself is asked."""
+    from plasmatui.cluster.service_order import describe_if_still_answering
 
     async def read() -> str:
         unit = await _read_service_unit(work, unit_name)
-        return f"{unit_name} is running again" if unit is not None and unit.is_running else ""
+        if unit is None:
+            return await describe_if_still_answering(work.site.cluster(), work.node, service)
+        return f"{unit_name} is running again" if unit.is_running else ""
 
     return await _read_unless_system_is_down(work, read)
 

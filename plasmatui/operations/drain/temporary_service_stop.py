@@ -12,6 +12,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.step import Fact
 from plasmatui.operations.backup.transfer_cancellation import CancellableCopy
 from plasmatui.operations.drain.dependent_units import remember_dependents, start_dependents, stopped_dependents
+from plasmatui.operations.drain.missing_unit import read_service_unit
 from plasmatui.operations.drain.still_out_of_service import why_not_stopped
 from plasmatui.operations.runner.errors import NodeFailedError, error_from_command
 from plasmatui.operations.runner.node_work import NodeWork
@@ -45,7 +46,7 @@ async def is_running_now(work: NodeWork, service: Service) -> bool:
 async def is_unit_running(work: NodeWork, service: Service) -> bool:
     """Whether systemd runs the service at this moment. Raises `NodeFailedError`."""
     try:
-        return (await read_unit(system_host(work), service.unit_name, QUERY_TIMEOUT)).is_running
+        return (await read_service_unit(system_host(work), service, QUERY_TIMEOUT)).is_running
     except CommandError as error:
         raise error_from_command(error) from None
 
@@ -71,9 +72,9 @@ async def stop_service(
             raise NodeFailedError("service-unhealthy", f"{work.node}: {unit} failed to stop")
 
     async def is_stopped() -> bool:
-        return not (await read_unit(system_host(work), unit, QUERY_TIMEOUT)).is_running
+        return not (await read_service_unit(system_host(work), service, QUERY_TIMEOUT)).is_running
 
-    why_undone = partial(why_not_stopped, work, unit)
+    why_undone = partial(why_not_stopped, work, service.name, unit)
     await work.run_change_step(
         f"stop-{service.name}", do, took_effect=is_stopped, why_undone=why_undone, skipped=skipped
     )

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.cluster.raft import STATUS_NEVER_STARTED
 from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.step import Effect, Fact, Phase, Step
+from plasmatui.operations.drain.missing_unit import missing_unit_error
+from plasmatui.operations.drain.restart_services import NO_SUCH_UNIT_STATUS
 from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
@@ -125,7 +127,8 @@ async def _add_learner_and_start(work: NodeWork, service: Service) -> None:
 async def _start_as_joining_member(work: NodeWork, service: Service, settings: dict[str, str]) -> None:
     """Start etcd with the settings of a joining member. Data of another group is moved aside."""
     host, unit = system_host(work), service.unit_name
-    await host.run(("systemctl", "stop", "--", unit), timeout=COMMAND_TIMEOUT)
+    if (await host.run(("systemctl", "stop", "--", unit), timeout=COMMAND_TIMEOUT)).status == NO_SUCH_UNIT_STATUS:
+        raise missing_unit_error(work.node, service)
     data = posixpath.join(service.data, "")  # without the final slash, find does not enter a symbolic link
     found = await host.run(("find", data, "-maxdepth", "2", "-name", "member"), timeout=COMMAND_TIMEOUT)
     for path in found.out.decode(errors="replace").splitlines():

@@ -41,7 +41,7 @@ def test_only_a_service_that_systemd_runs_is_restored(monkeypatch, unit):
 
 @pytest.mark.parametrize("unit", ["", NO_UNIT])
 async def test_service_without_a_unit_is_not_backed_up_as_stopped(monkeypatch, unit):
-    service, data = Service("app", 80, unit=unit), node_data.ServiceData("app", "/srv/app", 1, active=False)
+    service, data = Service("app", 80, unit=unit), node_data.ServiceData("app", "/srv/app", 1, active=unit == NO_UNIT)
     found = node_data.NodeData("gzip", "", (data,))
     answer(monkeypatch, backup.temporary_service_stop, is_running_now=False)
     answer(monkeypatch, backup, _read_raft_state=None)
@@ -70,7 +70,7 @@ async def test_backup_does_not_start_a_service_that_was_stopped_since_the_check(
 @pytest.mark.parametrize(("target", "found"), [("/config", "/config"), ("/srv/config", "/srv/config"), ("/", "")])
 async def test_configuration_may_be_a_link_to_a_directory_below_the_root(target, found):
     host = AsyncMock(run=AsyncMock(return_value=Completed(0, f"{target}\n".encode())))
-    assert (await node_data.read_node_data(host, ())).nixos == found
+    assert (await node_data.read_node_data(host, (), ())).nixos == found
 
 
 class LocalHost:

@@ -70,9 +70,9 @@ async def test_one_missed_answer_does_not_end_the_promotion_of_a_learner(monkeyp
 async def test_backup_finds_consuls_data_where_nixos_keeps_it(monkeypatch):
     monkeypatch.setattr(node_data, "real_path", AsyncMock(side_effect=[None, "/var/lib/consul"]))
     monkeypatch.setattr(node_data, "directory_bytes", AsyncMock(return_value=1))
-    monkeypatch.setattr(node_data, "read_unit", AsyncMock(return_value=Unit("active")))
+    answer(monkeypatch, node_data, read_units=Mock(get=lambda _: Unit("active")))
     service = SimpleNamespace(name="consul", data=node_data.KINDS["consul"].data, unit_name="consul.service")
-    found = await node_data._read_service_data(Mock(node="n1"), service)
+    found = await node_data._read_service_data(Mock(node="n1"), service, must_stop=True)
     assert found == node_data.ServiceData("consul", "/var/lib/consul", 1, True)
 
 
@@ -88,6 +88,7 @@ async def test_only_etcd_is_asked_to_move_its_leader_before_it_stops(monkeypatch
     monkeypatch.setattr(drain, "transfer_etcd_leadership", move_leader := AsyncMock())
     monkeypatch.setattr(drain, "remember_dependents", AsyncMock())
     monkeypatch.setattr(drain, "_run_systemctl", AsyncMock(return_value=False))
+    monkeypatch.setattr("plasmatui.cluster.service_order.describe_if_still_answering", AsyncMock(return_value=""))
     work = Mock(node="n1")
     work.site.inventory().services = {"kv": SimpleNamespace(kind=kind)}
     await drain._stop_service(work, SimpleNamespace(service="kv", unit="kv"))
@@ -202,7 +203,7 @@ async def test_restore_needs_only_the_parent_of_the_data(monkeypatch, data, fail
         return Completed(int(argv[0] == "findmnt" or "gone" in argv[-1]), argv[-1].encode())
 
     host = AsyncMock(**{"run.side_effect": run})
-    answer(monkeypatch, restore, system_host=host, service_of=Mock(data=data), read_unit=Unit("active"))
+    answer(monkeypatch, restore, system_host=host, service_of=Mock(data=data), read_service_unit=Unit("active"))
     assert bool(await failure_of(restore._check_targets(Mock(), ((None, Mock(path=data)),), {}))) is fails
 
 
@@ -210,13 +211,13 @@ async def test_restore_needs_only_the_parent_of_the_data(monkeypatch, data, fail
 async def test_service_that_has_started_since_the_check_is_stopped_for_its_data(monkeypatch, state, is_stopped):
     service, work = Mock(unit_name="app"), StepWork()
     service.name, work.run_change_step = "app", AsyncMock()
-    answer(monkeypatch, temporary_service_stop, system_host=None, read_unit=Unit(state), stop_service=None)
+    answer(monkeypatch, temporary_service_stop, system_host=None, read_service_unit=Unit(state), stop_service=None)
     answer(monkeypatch, restore, service_of=service, unpack_and_verify=None)
     answer(monkeypatch, backup, _read_raft_state=None)
     answer(monkeypatch, temporary_service_stop, start_service=None)
     target = restore.RestoreTarget("app", "/srv/app", False)
     await restore._restore_service(work, "", restore.RestoreItem(Mock(service="app"), Mock(), target, "", "", Mock()))
     data = node_data.ServiceData("app", "/srv/app", 1, False)
-    await backup._back_up_service(work, Mock(live=False), Mock(codec="gzip"), data, service, Mock())
+    await backup._back_up_service(work, Mock(live=False, snapshots=()), Mock(codec="gzip"), data, service, Mock())
     stops = [call for call in temporary_service_stop.stop_service.call_args_list if not call.kwargs.get("skipped")]
     assert len(stops) == (2 if is_stopped else 0)

@@ -5,16 +5,17 @@ from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pytest
 
-from plasmatui.cluster.service_order import ClusterConfirmation
+from plasmatui.cluster.service_order import ClusterConfirmation, ServiceStep
 from plasmatui.operations.backup import node_data
 from plasmatui.operations.credentials import certificate_state
-from plasmatui.operations.drain import drain
+from plasmatui.operations.drain import drain, still_out_of_service
 from plasmatui.operations.health_gate.verdict import HealthSample, why_not_working
 from plasmatui.remote import units
 from plasmatui.remote.units import Unit, UnitsSnapshot
 from plasmatui.workloads import plasmavmc
+from tests.support.stepwork import StepWork, answer, failure_of
 
-APP = SimpleNamespace(name="app", data="/var/lib/app", unit_name="app.service", unit="app.service")
+APP = SimpleNamespace(name="app", data="/var/lib/app", unit_name="app.service", unit="app.service", kind="")
 
 
 @pytest.mark.parametrize(
@@ -28,12 +29,11 @@ APP = SimpleNamespace(name="app", data="/var/lib/app", unit_name="app.service", 
         (Unit("inactive"), "stopped"),
         (Unit("failed", result="exit-code", was_stopped_by_systemd=True), "stopped"),
         (Unit("failed", result="exit-code"), "crashed"),
-        (None, "stopped"),
     ],
 )
 async def test_operations_agree_on_a_unit(monkeypatch, unit, meaning):
-    snapshot = UnitsSnapshot(loaded={} if unit is None else {"app.service": unit})
-    for module in (units, drain, certificate_state):
+    snapshot = UnitsSnapshot(loaded={"app.service": unit})
+    for module in (units, drain, certificate_state, node_data):
         monkeypatch.setattr(module, "read_units", AsyncMock(return_value=snapshot))
     monkeypatch.setattr("plasmatui.cluster.service_order.stop_steps", lambda *_: (APP,))
     monkeypatch.setattr(node_data, "real_path", AsyncMock(return_value=APP.data))
@@ -46,7 +46,25 @@ async def test_operations_agree_on_a_unit(monkeypatch, unit, meaning):
     is_running = meaning in ("up", "changing")
     assert await drain.is_drained_and_stopped("n1", site) is not is_running
     assert await plasmavmc.PlasmaVmcDrain._is_stopped_without_vms(vms, "n1") is not is_running
-    assert await node_data._read_service_data(Mock(), APP) == node_data.ServiceData("app", APP.data, 1, is_running)
+    assert await node_data._read_service_data(Mock(), APP, must_stop=True) == node_data.ServiceData(
+        "app", APP.data, 1, is_running
+    )
     assert bool(await certificate_state.read_running_services("n1", site, ("app",))) is (meaning != "stopped")
     problems = why_not_working(HealthSample("n1", {"app": "app.service"}, {}, (), snapshot))
-    assert bool(problems) is (unit is not None and meaning != "up")
+    assert bool(problems) is (meaning != "up")
+
+
+@pytest.mark.parametrize("answers", ["app on n1 still answers", ""])
+async def test_service_without_its_unit_is_stopped_only_if_it_does_not_answer(monkeypatch, answers):
+    monkeypatch.setattr("plasmatui.cluster.service_order.describe_if_still_answering", AsyncMock(return_value=answers))
+    monkeypatch.setattr("plasmatui.cluster.service_order.stop_steps", lambda *_: (APP,))
+    answer(monkeypatch, drain, remember_dependents=None, _run_systemctl=False, read_units=UnitsSnapshot())
+    answer(monkeypatch, certificate_state, read_units=UnitsSnapshot())
+    answer(monkeypatch, still_out_of_service, _read_service_unit=None)
+    work = StepWork()
+    work.site.inventory().services = {"app": APP}
+
+    assert bool(await failure_of(drain._stop_service(work, ServiceStep("app", APP.unit, "")))) is bool(answers)
+    assert bool(await failure_of(certificate_state.read_running_services("n1", work.site, ("app",)))) is bool(answers)
+    assert await still_out_of_service.why_not_stopped(work, "app", APP.unit) == answers
+    assert not await drain.is_drained_and_stopped("n1", MagicMock())
