@@ -14,7 +14,7 @@ from plasmatui.base.proxies import environment_without_proxy
 from plasmatui.base.secret_arguments import mask_secret_arguments
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller
 from plasmatui.bmc.emulated_power_cycle import switch_off_and_on
-from plasmatui.inventory.machines import PowerCommands
+from plasmatui.inventory.machines import PowerCommands, shared_power_text
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
@@ -63,6 +63,7 @@ class ProgramPowerController:
         return found
 
     async def request_power_action(self, action: PowerAction) -> str:
+        self._require_own_commands()
         command = getattr(self._commands, action)
         if not command and action is PowerAction.SOFT:
             raise self._error(
@@ -89,6 +90,7 @@ class ProgramPowerController:
 
     async def set_boot_device(self, boot: BootDevice) -> None:
         if self._commands.bootdev:
+            self._require_own_commands()
             await self._run_checked(_fill_in_boot_device(self._commands.bootdev, boot))
         else:
             await self._require_bmc("`power` has no bootdev that sets its boot device").set_boot_device(boot)
@@ -153,6 +155,10 @@ class ProgramPowerController:
         if action == "power":
             return private.format_private_command(commands.status)
         return self._bmc.describe(action) if self._bmc is not None else "(there is none to ask)"
+
+    def _require_own_commands(self) -> None:
+        if other := self.target.power_shared_with:
+            raise self._error("unsupported", shared_power_text(other))
 
     def _require_bmc(self, without: str) -> Controller:
         if self._bmc is None:

@@ -33,9 +33,11 @@ class BmcTarget(BmcEntry, _WithNodeName):
 
     Attributes:
         power: programs that switch the power instead of the BMC; `address` is empty if there is no BMC.
+        power_shared_with: another node that has one of these commands too, or "".
     """
 
     power: PowerCommands | None = None
+    power_shared_with: str = ""
 
     @property
     def is_costly_to_poll(self) -> bool:

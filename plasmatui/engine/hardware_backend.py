@@ -245,7 +245,12 @@ def _bmc_targets(inventory: Inventory) -> dict[str, BmcTarget]:
     for node in inventory.with_power:
         entry = inventory.bmcs.get(node)
         target = target_of(node, entry) if entry else BmcTarget(node, "command", "", None, "", Secret())
-        found[node] = replace(target, power=inventory.power.get(node), jump=jump_host(target, inventory.ssh))
+        found[node] = replace(
+            target,
+            power=inventory.power.get(node),
+            power_shared_with=inventory.power_shared_with.get(node, ""),
+            jump=jump_host(target, inventory.ssh),
+        )
     return found
 
 

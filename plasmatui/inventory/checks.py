@@ -19,7 +19,7 @@ from plasmatui.inventory.exposure import Risk, exposure, risks, tracked_secrets
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.interfaces import Interface
 from plasmatui.inventory.inventory import Inventory, Network
-from plasmatui.inventory.machines import BmcEntry, BootWay, Links
+from plasmatui.inventory.machines import BmcEntry, BootWay, Links, shared_power_text
 from plasmatui.inventory.near import close_to
 from plasmatui.inventory.nodesets import RESERVED_GROUPS
 from plasmatui.inventory.ranges import fold
@@ -184,14 +184,13 @@ def _check_shared_consoles(inventory: Inventory, places: Places, problems: Probl
 
 
 def _check_shared_power(inventory: Inventory, places: Places, problems: Problems) -> None:
-    """Warn of nodes with the same power programs. A program learns the node only from its arguments."""
-    owners: dict[tuple[object, ...], str] = {}
+    """Warn of nodes with the same power programs. An error would end their monitoring, too."""
     same = Gathered(problems, "warning")
-    for name, power in inventory.power.items():
-        owner = owners.setdefault((power.on, power.off), name)
-        if owner != name:
-            message = f"the power programs `on` and `off` are those of {owner} already, so they switch the same machine"
-            same.add(place_of(places, "nodes", name, "power"), message, name)
+    seen: set[str] = set()
+    for name in inventory.power:
+        if (other := inventory.power_shared_with.get(name, "")) in seen:
+            same.add(place_of(places, "nodes", name, "power"), shared_power_text(other), name)
+        seen.add(name)
     same.report()
 
 

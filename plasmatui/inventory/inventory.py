@@ -531,6 +531,21 @@ class Inventory:
         """Return the nodes whose power can be switched."""
         return tuple(name for name in self.nodes if name in self.bmcs or name in self.power)
 
+    @cached_property
+    def power_shared_with(self) -> dict[str, str]:
+        """For each node that has a power command in common with others, the first of those.
+
+        A program learns the node only from its arguments, so it is unknown whose machine such a command switches.
+        """
+        owners: dict[tuple[str, ...], str] = {}
+        shared: dict[str, str] = {}
+        for name, power in self.power.items():
+            for command in sorted(power.machine_commands):
+                if (owner := owners.setdefault(command, name)) != name:
+                    shared.setdefault(name, owner)
+                    shared.setdefault(owner, name)
+        return shared
+
     @property
     def with_console(self) -> tuple[str, ...]:
         """Return the nodes that have a serial console."""

@@ -85,6 +85,20 @@ class PowerCommands:
     is_off: str = ""
     uuid: str = ""
 
+    @property
+    def machine_commands(self) -> frozenset[tuple[str, ...]]:
+        """The commands that change a machine. `true` and `false` stand for a command that the machine lacks."""
+        given = {self.on, self.off, self.cycle, self.reset, self.soft, self.bootdev}
+        return frozenset(command for command in given if command and command[0] not in ("true", "false"))
+
+
+def shared_power_text(other: str) -> str:
+    """Return why a node that shares a power command with the node `other` is not switched, and what to do."""
+    return (
+        f"a power program is the same as for {other}, so power commands are refused. Name the machine in its "
+        "arguments, for example with {node}"
+    )
+
 
 @dataclass(frozen=True)
 class BmcOptions:

@@ -10,10 +10,12 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
+from plasmatui.inventory.machines import shared_power_text
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model.consequences import GuardRefusal
 from plasmatui.model.operation import NodePlan, Order, Pace, PaceChoice, Plan
 from plasmatui.model.order import command_line as written
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.system import flake_of
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import Health, Power
@@ -280,7 +282,15 @@ def _initial_node_plan(kind: OperationKind, order: Order, node: str, site: SiteA
     problem = why_skipped(kind, node, site, claim)
     if problem is not None:
         return NodePlan(node, skipped=problem.message, error=problem.id)
-    return NodePlan(node, kind.steps(order, node, site), notes=(claim.text,) if claim.holder else ())
+    steps = kind.steps(order, node, site)
+    if (other := site.inventory().power_shared_with.get(node)) and _switches_power(kind, steps):
+        return _skipped_plan(node, Problem("refused", shared_power_text(other)))
+    return NodePlan(node, steps, notes=(claim.text,) if claim.holder else ())
+
+
+def _switches_power(kind: OperationKind, steps: Sequence[Step]) -> bool:
+    effects = (Effect.POWERS_ON, Effect.STOPS_MACHINE)
+    return (kind.needs_bmc or kind.powers_on) and any(step.effect in effects for step in steps)
 
 
 async def find_powered_off(nodes: Sequence[str], site: SiteAccess) -> tuple[str, ...]:

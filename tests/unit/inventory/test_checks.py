@@ -204,7 +204,7 @@ def test_one_bmc_under_two_drivers_is_a_warning(tmp_path: Path) -> None:
 def test_nodes_with_the_same_power_programs_get_a_warning(tmp_path: Path) -> None:
     text = "nodes:\n  n[1-3]: {power: {status: [qm, status, ID], on: [qm, start, ID], off: [qm, stop, ID]}}\n"
     (same,) = messages(report(tmp_path, text))
-    assert "warning n[2-3]: the power programs `on` and `off` are those of n1 already" in same
+    assert "warning n[2-3]: a power program is the same as for n1, so power commands are refused" in same
     assert messages(report(tmp_path, text.replace("ID", "'{node}'"))) == []
 
 
