@@ -110,6 +110,8 @@ class NodeManifest(msgspec.Struct, frozen=True):
     Attributes:
         role: the node's profile in the inventory. generation: target of the link /nix/var/nix/profiles/system.
         secrets: the configuration's archive contains /etc/nixos/secrets.
+        omitted: the node's services that have no archive. missing_data: those of them that keep data, but whose data
+            directory is unknown. configuration_only: it holds no service data. Up to 0.14.0, none of these was written.
     """
 
     cluster: str
@@ -123,6 +125,9 @@ class NodeManifest(msgspec.Struct, frozen=True):
     secrets: bool
     parts: tuple[BackupPart, ...]
     version: int = BACKUP_FORMAT_VERSION
+    omitted: tuple[str, ...] = ()
+    missing_data: tuple[str, ...] = ()
+    configuration_only: bool = False
 
     @property
     def service_parts(self) -> tuple[BackupPart, ...]:
@@ -174,7 +179,16 @@ class Backup(msgspec.Struct, frozen=True):
 
     @property
     def is_complete(self) -> bool:
-        return not self.missing
+        return not self.missing and not self.missing_data
+
+    @property
+    def missing_data(self) -> tuple[str, ...]:
+        """The services that keep data, but were not saved on some node."""
+        return tuple(sorted({name for manifest in self.nodes.values() for name in manifest.missing_data}))
+
+    @property
+    def has_service_data(self) -> bool:
+        return any(manifest.service_parts for manifest in self.nodes.values())
 
     @property
     def total_bytes(self) -> int:

@@ -23,12 +23,12 @@ SERVICES: dict[str, Service] = {
         ),
         Service("flaredb", 2479, raft_port=2480, health_port=2479, data="/var/lib/flaredb", kind="chainfire"),
         Service("iam", 8080, health_port=8080),
-        Service("plasmavmc", 9090, health_port=9090),
+        Service("plasmavmc", 9090, health_port=9090, keeps_data=True),
         Service("prismnet", 9091, health_port=9091),
         Service("flashdns", 53, health_port=853),
         Service("fiberlb", 9092, health_port=9092),
         # It has no known health address.
-        Service("lightningstor", 8084),
+        Service("lightningstor", 8084, keeps_data=True),
         # Asked through `kubectl get nodes`, not over its port.
         Service("k8shost", 10250),
     )
@@ -47,7 +47,7 @@ KINDS: dict[str, Service] = {
         tls=False,
         health="/v1/status/leader",
     ),
-    "chainfire": Service("", 0, health_port=0),
+    "chainfire": Service("", 0, health_port=0, keeps_data=True),
     "http": Service("", 0, health_port=0),
 }
 """Defaults by service kind (`services.NAME.kind`). Port 0 means that the inventory must set the port."""

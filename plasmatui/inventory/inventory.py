@@ -312,7 +312,8 @@ class Service:
         raft_port, gossip_port: None if the service has none.
         health_port: port of `https://NODE.DOMAIN:PORT/health`; None if health is not checked over HTTPS.
         verify_tls: True: the cluster's CA; a path: that CA file; False: not verified, which is shown on screen.
-        data: data directory on the node; "" if unknown, and then it is not backed up.
+        data: data directory on the node; "" if it is unknown or there is none, and then it is not backed up.
+        keeps_data: it has data that a backup should save, so that a backup fails while `data` is unknown.
         unit: systemd unit, "" for NAME.service, or `NO_UNIT`.
         kind: one of `catalogue.KINDS`, "" for a service that answers at `/health` like those of the catalogue.
         tls: False for HTTP without TLS.
@@ -338,6 +339,7 @@ class Service:
     password: Secret = field(default_factory=Secret)
     token: Secret = field(default_factory=Secret)
     workload: WorkloadSettings = WorkloadSettings()
+    keeps_data: bool = False
 
     @property
     def raft(self) -> bool:

@@ -284,7 +284,7 @@ def data_directory(text: str) -> str:
     parts = text.split("/")[1:]
     plain = re.fullmatch(r"(/[A-Za-z0-9_@.+:-]{1,100}){2,20}", text) is not None
     if not plain or any(part in (".", "..") for part in parts) or parts[0] in ("dev", "proc", "sys", "nix", "run"):
-        raise ValueError("a directory of the service's own such as /var/lib/etcd")
+        raise ValueError("a directory of the service's own such as /var/lib/etcd, or none")
     return text
 
 

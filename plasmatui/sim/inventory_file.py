@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from plasmatui.sim.addresses import networks
+from plasmatui.sim.cluster.data import VM_DIRECTORY
 from plasmatui.sim.cluster.ports import DNS_PORT, SERVICES
 from plasmatui.sim.host.site_config import CLUSTER, DOMAIN
 from plasmatui.sim.machine.boot_text import services as services_of
@@ -145,7 +146,11 @@ def render(
         f"  control-plane: {{voter: true, services: [{', '.join(services_of('control-plane'))}]}}",
         f"  worker: {{services: [{', '.join(services_of('worker'))}]}}",
         "services:",
-        *(_service(name, port) for name, port in ports.items() if name == "flashdns" or port != SERVICES[name]),
+        *(
+            _service(name, port)
+            for name, port in ports.items()
+            if name in ("flashdns", "plasmavmc") or port != SERVICES[name]
+        ),
         "nodes:",
     ]
     for entry in entries:
@@ -161,6 +166,8 @@ def _phase_times(speed: float) -> str:
 def _service(name: str, port: int) -> str:
     if name == "flashdns":
         return f"  flashdns: {{port: {DNS_PORT}, health_port: {port}}}"
+    if name == "plasmavmc":
+        return f"  plasmavmc: {{port: {port}, data: {VM_DIRECTORY}}}"
     return f"  {name}: {{port: {port}}}"
 
 

@@ -237,7 +237,7 @@ def test_a_configuration_behind_a_link_and_none_at_all(rack: Site, operator: Ope
         record = operator.run(BackupOrder(str(directory)), "node04")
         assert record.state is DONE, told(record)
         manifest = json.loads((only(directory) / "node04/manifest.json").read_text())
-        assert [part["path"].rpartition("/")[2] for part in manifest["parts"]] == expected
+        assert [part["path"].rpartition("/")[2] for part in manifest["parts"]] == ["plasmavmc", *expected]
         assert rack.cli("backup", "verify", str(directory)).code == 0
         if expected:
             system.files.remove("/etc/nixos")
@@ -410,7 +410,7 @@ def test_a_service_that_is_started_while_the_engine_is_down_is_not_copied_as_sto
     rack.do(in_rack(lambda: rack.rack.rack.nodes["node03"].machine.host.units.start("chainfire")))
     rack.engine()
     message = node_of(operator.ended(number), "node03").message
-    chainfire, flaredb, _ = json.loads((only(tmp_path) / "node03" / "manifest.json").read_text())["parts"]
+    chainfire, flaredb, *_ = json.loads((only(tmp_path) / "node03" / "manifest.json").read_text())["parts"]
     assert (chainfire["quiesced"], flaredb["quiesced"]) == (False, True)
     assert "only crash-consistent" in message
 

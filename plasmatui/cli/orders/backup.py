@@ -59,7 +59,7 @@ def list_(settings: Settings, directory: Path | None, as_json: bool) -> int:
             rows.append((path.name, "", "", "", f"unreadable: {error}"))
             values.append({"path": str(path), "error": str(error)})
             continue
-        state = "whole" if stored_backup.is_complete else f"partial: {', '.join(stored_backup.missing)} missing"
+        state = _describe_missing(stored_backup) or "whole"
         modes = _describe_consistency(stored_backup)
         begin = units.time_or_date(stored_backup.head.began_at)
         rows.append(
@@ -75,8 +75,16 @@ def list_(settings: Settings, directory: Path | None, as_json: bool) -> int:
     return EXIT_OK if not unreadable_count else EXIT_FAILED if unreadable_count == len(values) else EXIT_SOME_FAILED
 
 
+def _describe_missing(stored_backup: Backup) -> str:
+    """Return which nodes and which data the backup lacks, or "" if it is complete."""
+    missing = (*stored_backup.missing, *(f"data of {name}" for name in stored_backup.missing_data))
+    return f"partial: {', '.join(missing)} missing" if missing else ""
+
+
 def _describe_consistency(stored_backup: Backup) -> str:
     """Return whether the services were stopped or running while their data was read."""
+    if not stored_backup.has_service_data:
+        return "no service data"
     parts = [part for manifest in stored_backup.nodes.values() for part in manifest.service_parts]
     running = sorted({part.service for part in parts if not part.quiesced})
     if stored_backup.head.live or (running and not any(part.quiesced for part in parts)):
@@ -111,19 +119,21 @@ def verify(settings: Settings, directory: Path | None, as_json: bool) -> int:
             continue
         finally:
             progress.clear()
-        partial = "" if stored_backup.is_complete else f"{path}: partial: {', '.join(stored_backup.missing)} missing"
+        partial = "" if stored_backup.is_complete else f"{path}: {_describe_missing(stored_backup)}"
         files = sum(len(each.members) for each in contents.values())
         results.append({"path": str(path), "ok": stored_backup.is_complete, "error": partial or None, "members": files})
+        results[-1]["service_data"] = stored_backup.has_service_data
     failed_count = sum(not each["ok"] for each in results)
     if as_json:
         print_json({"backups": results})
     else:
-        print_result(
-            "\n".join(
-                sanitise(each["error"] or f"{each['path']}: intact, {each['members']} members") for each in results
-            )
-        )
+        print_result("\n".join(sanitise(each["error"] or _describe_intact(each)) for each in results))
     return EXIT_OK if not failed_count else EXIT_FAILED if failed_count == len(results) else EXIT_SOME_FAILED
+
+
+def _describe_intact(result: dict[str, Any]) -> str:
+    text = f"{result['path']}: intact, {result['members']} members"
+    return text if result["service_data"] else f"{text}, no service data"
 
 
 class _VerifyProgress:
@@ -169,6 +179,8 @@ def _backup_json(stored_backup: Backup) -> dict[str, Any]:
         "secrets": stored_backup.head.secrets,
         "whole": stored_backup.is_complete,
         "missing": list(stored_backup.missing),
+        "missing_data": list(stored_backup.missing_data),
+        "service_data": stored_backup.has_service_data,
         "bytes": stored_backup.total_bytes,
         "nodes": {node: _node_json(manifest) for node, manifest in stored_backup.nodes.items()},
         "error": None,

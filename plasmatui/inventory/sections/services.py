@@ -22,6 +22,7 @@ from plasmatui.model.node_entry import Node
 PROFILE_KEYS = (
     "voter", "services", "disk_layout", "disk_unlock", "firmware", "arch", "build", "bios", "install", *booting.KEYS,
 )  # fmt: skip
+_NO_DATA = "none"
 _SERVICE_KEYS = ("kind", "port", "raft_port", "gossip_port", "health_port", "verify_tls", "data", "unit")
 _EXTRA_KEYS_BY_KIND = {
     "etcd": ("tls", "certificate", "key", "username", "password"),
@@ -69,6 +70,10 @@ def _read_bios_settings(section: Section) -> tuple[tuple[str, str], ...]:
     return tuple((name, section.get(name, value, "")) for name in section.entries)
 
 
+def _data_directory_or_none(text: str) -> str:
+    return text if text == _NO_DATA else values.data_directory(text)
+
+
 def read_services(
     top: Section, source: Source, profiles: dict[str, Profile] | None = None, nodes: Sequence[Node] = ()
 ) -> dict[str, Service]:
@@ -104,6 +109,7 @@ def read_services(
         api = entry.get("port", port, base.port)
         # A service whose health is asked at its API port keeps doing so when the port is moved.
         health = api if base.health_port == base.port else base.health_port
+        data = entry.get("data", fields.as_text(_data_directory_or_none), base.data)
         services[name] = Service(
             name=name,
             port=api,
@@ -111,7 +117,8 @@ def read_services(
             gossip_port=entry.get("gossip_port", port, base.gossip_port),
             health_port=entry.get("health_port", port, health),
             verify_tls=entry.get("verify_tls", tls_reader(source.directory), base.verify_tls),
-            data=entry.get("data", fields.as_text(values.data_directory), base.data),
+            data="" if data == _NO_DATA else data,
+            keeps_data=base.keeps_data and data != _NO_DATA,
             unit=entry.get("unit", fields.as_text(values.unit_name), base.unit),
             kind=base.kind,
             tls=entry.get("tls", fields.boolean, base.tls),

@@ -35,13 +35,17 @@ from plasmatui.model.operation import BackupOrder
 from plasmatui.model.words import StepResult
 from plasmatui.operations.backup import consul_snapshots, marker_key
 from plasmatui.operations.backup.backup_plan import (
+    NO_SERVICE_DATA_TEXT,
     STREAM_TIMEOUT,
     complete_plans,
     must_stop,
+    omitted_services,
     plan_steps,
     plan_waves,
     read_data_to_back_up,
     services_to_back_up,
+    services_with_unknown_data,
+    unknown_data_error,
 )
 from plasmatui.operations.backup.node_data import (
     COMMAND_TIMEOUT,
@@ -101,6 +105,12 @@ async def back_up(work: NodeWork, order: BackupOrder) -> None:
         work.skip_step("stream-configuration", f"the node has no {NIXOS_CONFIG_DIR}")
     await work.run_change_step("write-manifest", lambda: _write_manifest(work, order, found, place))
     work.update_record(after=f"{order.directory}/{order.name}/{work.node}")
+    if unknown := services_with_unknown_data(order, work.node, work.site):
+        work.turns.mark_exempt(work.node)  # the other nodes are still backed up
+        raise unknown_data_error(work.node, unknown)
+    if not found.data:
+        omitted = ", ".join(omitted_services(order, work.node, work.site))
+        work.add_to_message(f"{NO_SERVICE_DATA_TEXT}{omitted and f' (no `data` is set for {omitted})'}")
 
 
 async def _check_node(work: NodeWork, order: BackupOrder) -> NodeData:
@@ -385,6 +395,9 @@ async def _write_manifest(work: NodeWork, order: BackupOrder, data: NodeData, di
     entry = inventory.nodes[work.node]
     names = (*(each.service for each in data.data), *((ETC_NIXOS_PART,) if data.nixos else ()))
 
+    omitted = omitted_services(order, work.node, work.site)
+    missing_data = services_with_unknown_data(order, work.node, work.site)
+
     def write() -> None:
         parts = [writer.read_completed_part(directory, name) for name in names]
         whole = tuple(part for part in parts if part is not None)
@@ -394,6 +407,7 @@ async def _write_manifest(work: NodeWork, order: BackupOrder, data: NodeData, di
         manifest = NodeManifest(
             inventory.cluster, work.node, entry.profile, entry.voter, data.generation, work.operation_number,
             format_timestamp(began), format_timestamp(time.time()), order.secrets, whole,
+            omitted=omitted, missing_data=missing_data, configuration_only=not data.data,
         )  # fmt: skip
         write_json(directory / NODE_MANIFEST_FILE, manifest)
         writer.remove_part_entries(directory)

@@ -21,9 +21,11 @@ from plasmatui.model.operation import BackupOrder, NodePlan, Order
 from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import NIXOS_CONFIG_DIR, NodeData, default_backup_directory, read_node_data
+from plasmatui.operations.drain.cordon_workloads import VM_SERVICE
 from plasmatui.operations.drain.temporary_service_stop import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
 from plasmatui.operations.etcd.snapshots import backup_steps, read_database_size
 from plasmatui.operations.runner.errors import NodeFailedError, message_with_remedy
+from plasmatui.operations.runner.node_services import services_of
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site_access import SiteAccess
 
@@ -32,19 +34,43 @@ STREAM_TIMEOUT: Final = 86400.0
 WAIT_TURN_TIMEOUT: Final = 7 * 86400.0
 MANIFEST_TIMEOUT: Final = 300.0
 
+NO_SERVICE_DATA_TEXT: Final = "the backup holds no service data, only the configuration"
+
 
 def services_to_back_up(order: BackupOrder, node: str, site: SiteAccess) -> tuple[Service, ...]:
     """Return the services to back up: those requested, or all with a known data directory."""
-    inventory = site.inventory()
-    profile = inventory.profiles.get(inventory.nodes[node].profile)
-    there = [inventory.services[name] for name in (profile.services if profile else ()) if name in inventory.services]
+    there = _services_on(node, site)
     return tuple(each for each in there if each.data and (not order.services or each.name in order.services))
 
 
+def _services_on(node: str, site: SiteAccess) -> list[Service]:
+    known = site.inventory().services
+    return [known[name] for name in services_of(node, site) if name in known]
+
+
+def omitted_services(order: BackupOrder, node: str, site: SiteAccess) -> tuple[str, ...]:
+    """Return the node's services that are not backed up."""
+    saved = services_to_back_up(order, node, site)
+    return tuple(each.name for each in _services_on(node, site) if each not in saved)
+
+
+def services_with_unknown_data(order: BackupOrder, node: str, site: SiteAccess) -> tuple[str, ...]:
+    """Return the services whose data the backup should save, but cannot find."""
+    there = () if order.services else _services_on(node, site)
+    return tuple(each.name for each in there if each.keeps_data and not each.data)
+
+
+def unknown_data_error(node: str, services: tuple[str, ...]) -> NodeFailedError:
+    text = f"{node}: the backup lacks the data of {' and '.join(services)}, whose directory is unknown"
+    keys = " and ".join(f"`services.{name}.data`" for name in services)
+    remedy = f"Set {keys} in the inventory, to `none` if there is no data. Then make a new backup."
+    return NodeFailedError("data-missing", text, remedy=remedy)
+
+
 def must_stop(order: BackupOrder, service: Service) -> bool:
-    """Whether a running service is stopped while its data is read."""
+    """Whether a running service is stopped while its data is read. The VM service is not: its VMs would end."""
     writes_snapshot = service.kind == "etcd" or service.name in order.snapshots
-    return not (order.live or writes_snapshot or service.unit == NO_UNIT)
+    return not (order.live or writes_snapshot or service.unit == NO_UNIT or service.name == VM_SERVICE)
 
 
 def plan_steps(order: BackupOrder, node: str, site: SiteAccess) -> tuple[Step, ...]:
@@ -244,6 +270,12 @@ async def _complete_plan(order: BackupOrder, plan: NodePlan, site: SiteAccess, l
             notes.append(
                 f"{node}: systemd does not run {name}, so it is not stopped, and its copy is only crash-consistent"
             )
+        elif name == VM_SERVICE and not order.live:
+            notes.append(f"{node}: {name} keeps running for its VMs, so its copy is only crash-consistent")
+    if unknown := services_with_unknown_data(order, node, site):
+        notes.append(message_with_remedy(unknown_data_error(node, unknown)))
+    elif not services:
+        notes.append(f"{node}: {NO_SERVICE_DATA_TEXT}")
     if node in leads and not order.live:
         notes.append(
             f"{node}: it leads {leads[node]}, so it goes last. Another leader will be elected during its backup"

@@ -125,13 +125,14 @@ async def prepare_restore(
     """
     parts, contents = await work.run_read_step("verify-backup", lambda: _verify_backup(work, backup, services, group))
     found = await work.run_cached_read_step(
-        "check-node", lambda: _check_targets(work, parts, contents), list[RestoreTarget]
+        "check-node", lambda: _check_targets(work, parts, contents, services), list[RestoreTarget]
     )
     targets = {target.service: target for target in found}
     stamp = units.file_timestamp(work.history.started_at("check-node"))
     return tuple(
         RestoreItem(part, contents[part.service], targets[part.service], stamp, work.unique_operation_mark, file)
         for file, part in parts
+        if part.service in targets
     )
 
 
@@ -177,13 +178,25 @@ def _archive_to_restore_from(backup: str, node: str, part: BackupPart) -> tuple[
 
 
 async def _check_targets(
-    work: NodeWork, parts: tuple[tuple[Path, BackupPart], ...], contents: dict[str, ArchiveContents]
+    work: NodeWork,
+    parts: tuple[tuple[Path, BackupPart], ...],
+    contents: dict[str, ArchiveContents],
+    named: tuple[str, ...] = (),
 ) -> list[RestoreTarget]:
+    """Return where each part goes. The VM service is omitted while it runs VMs, or refused if it was asked for."""
     host = system_host(work)
     await host.require_working_shell()
     targets = []
     for _, part in parts:
         service = service_of(part, work.site)
+        if why := await temporary_service_stop.why_stop_would_end_vms(work, service):
+            if named or len(parts) == 1:
+                raise temporary_service_stop.vms_would_end_error(work.node, why)
+            work.add_to_message(
+                f"{service.name} was not restored, because {why}. To restore it, drain the node, and run "
+                f"`plasmatui restore` with `--service {service.name}`"
+            )
+            continue
         path = await real_path(host, service.data or part.path) or part.path
         parent = path.rpartition("/")[0]
         if not await _exists(host, parent):

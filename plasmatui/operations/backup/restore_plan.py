@@ -25,6 +25,7 @@ from plasmatui.model.operation import NodePlan, Order, RestoreOrder
 from plasmatui.model.step import Case, Effect, Fact, Phase, Step
 from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import default_backup_directory
+from plasmatui.operations.drain.cordon_workloads import VM_SERVICE
 from plasmatui.operations.drain.temporary_service_stop import HEALTHY_TIMEOUT, START_TIMEOUT, STOP_TIMEOUT
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -321,6 +322,8 @@ def restore_notes(
         )
         how = "a snapshot that the running service wrote" if part.codec == SNAPSHOT_CODEC else how
         notes.append(f"{node}: {part.service}, {units.size(part.bytes)}, {how}")
+        if part.service == VM_SERVICE:
+            notes.append(f"{node}: {part.service} is restored only if no VM runs there")
         if alone and part.raft is not None and part.raft.voters:
             notes.append(
                 f"{node}: {part.service}: a member of a running group copies missing data from the others. If the "

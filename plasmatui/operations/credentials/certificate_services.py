@@ -10,7 +10,7 @@ from plasmatui.base.tls import fingerprint, unverified_context
 from plasmatui.certs.server_certificate import fetch_server_certificate
 from plasmatui.model.words import Health
 from plasmatui.operations.credentials.certificates_plan import RESTART_TIMEOUT, services_of, services_to_rotate
-from plasmatui.operations.drain.temporary_service_stop import start_failure_error
+from plasmatui.operations.drain.temporary_service_stop import start_failure_error, why_vms_block_restart
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
@@ -96,7 +96,7 @@ async def load_certificate(
     if await _try_reload(work, service, expected.fingerprint):
         await _wait_until_healthy(work, service, expected.fingerprint)
         return ""
-    vms = await _why_vms_block_restart(work) if service == VM_SERVICE else ""
+    vms = await why_vms_block_restart(work) if service == VM_SERVICE else ""
     if vms:
         return (
             f"{service} uses the old certificate until it is restarted. It was not restarted, because {vms}. To "
@@ -218,19 +218,3 @@ async def _why_unhealthy(work: NodeWork, service: str) -> str:
         return "" if seen.status is Health.OK else f"{service}: {seen.message}"
     shown = await confirm_service_started(clients, checks, work.node, service)
     return "" if shown.is_confirmed is not False else shown.message
-
-
-async def _why_vms_block_restart(work: NodeWork) -> str:
-    """Return why the node's VMs forbid a restart of their VM service, or "" if there are no VMs."""
-    from plasmatui.cluster.vms import list_vms
-
-    listed = await list_vms(work.site.cluster(), (work.node,))
-    if work.node in listed.error_by_node:
-        unit = await read_unit(
-            system_host(work), work.site.inventory().services[VM_SERVICE].unit_name, SYSTEMCTL_TIMEOUT
-        )
-        if unit.has_failed or unit.is_restarting_after_crash:  # a start ends nothing
-            return ""
-        return f"its VMs are unknown ({listed.error_by_node[work.node]})"
-    count = len(listed.running_on(work.node))
-    return f"{count} VM{'s' if count > 1 else ''} of the cluster run{'' if count > 1 else 's'} there" if count else ""

@@ -11,6 +11,7 @@ from plasmatui.inventory.inventory import Service
 from plasmatui.model.command import CommandError
 from plasmatui.model.step import Fact
 from plasmatui.operations.backup.transfer_cancellation import CancellableCopy
+from plasmatui.operations.drain.cordon_workloads import VM_SERVICE
 from plasmatui.operations.drain.dependent_units import remember_dependents, start_dependents, stopped_dependents
 from plasmatui.operations.drain.missing_unit import read_service_unit
 from plasmatui.operations.drain.still_out_of_service import why_not_stopped
@@ -51,6 +52,31 @@ async def is_unit_running(work: NodeWork, service: Service) -> bool:
         raise error_from_command(error) from None
 
 
+async def why_vms_block_restart(work: NodeWork) -> str:
+    """Return why the node's VMs forbid a restart of their VM service, or "" if there are no VMs."""
+    from plasmatui.cluster.vms import list_vms
+
+    listed = await list_vms(work.site.cluster(), (work.node,))
+    if work.node in listed.error_by_node:
+        unit = await read_unit(system_host(work), work.site.inventory().services[VM_SERVICE].unit_name, QUERY_TIMEOUT)
+        if unit.has_failed or unit.is_restarting_after_crash:  # a start ends nothing
+            return ""
+        return f"its VMs are unknown ({listed.error_by_node[work.node]})"
+    count = len(listed.running_on(work.node))
+    return f"{count} VM{'s' if count > 1 else ''} of the cluster run{'' if count > 1 else 's'} there" if count else ""
+
+
+async def why_stop_would_end_vms(work: NodeWork, service: Service) -> str:
+    """Return why a stop of the service would end VMs, or "". Raises `NodeFailedError` and `CommandError`."""
+    runs_vms = service.name == VM_SERVICE and await is_unit_running(work, service)
+    return await why_vms_block_restart(work) if runs_vms else ""
+
+
+def vms_would_end_error(node: str, why: str) -> NodeFailedError:
+    text = f"{node}: {VM_SERVICE} cannot be stopped, because {why}"
+    return NodeFailedError("refused", text, remedy=f"Run `plasmatui drain {node}` first.")
+
+
 async def stop_service(
     work: NodeWork, service: Service, last_check: Callable[[], Awaitable[None]], *, skipped: str = ""
 ) -> None:
@@ -65,6 +91,8 @@ async def stop_service(
 
     async def do() -> None:
         await last_check()
+        if why := await why_stop_would_end_vms(work, service):
+            raise vms_would_end_error(work.node, why)
         host = system_host(work)
         await remember_dependents(work, unit, QUERY_TIMEOUT)
         await host.run(("systemctl", "stop", "--", unit), timeout=STOP_TIMEOUT, check=True)

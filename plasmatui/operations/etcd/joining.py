@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.cluster.raft import STATUS_NEVER_STARTED
+from plasmatui.inventory.catalogue import KINDS
 from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.drain.missing_unit import missing_unit_error
@@ -129,7 +130,7 @@ async def _start_as_joining_member(work: NodeWork, service: Service, settings: d
     host, unit = system_host(work), service.unit_name
     if (await host.run(("systemctl", "stop", "--", unit), timeout=COMMAND_TIMEOUT)).status == NO_SUCH_UNIT_STATUS:
         raise missing_unit_error(work.node, service)
-    data = posixpath.join(service.data, "")  # without the final slash, find does not enter a symbolic link
+    data = posixpath.join(service.data or KINDS["etcd"].data, "")  # without the slash, find does not enter a link
     found = await host.run(("find", data, "-maxdepth", "2", "-name", "member"), timeout=COMMAND_TIMEOUT)
     for path in found.out.decode(errors="replace").splitlines():
         aside = f"{path}.before-{work.unique_operation_mark}"

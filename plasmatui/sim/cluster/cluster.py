@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 
 from plasmatui.sim.cluster.api import Api
-from plasmatui.sim.cluster.data import DataDirectories
+from plasmatui.sim.cluster.data import VM_DIRECTORY, DataDirectories
 from plasmatui.sim.cluster.dns import DnsServer
 from plasmatui.sim.cluster.join import Joins
 from plasmatui.sim.cluster.node import Certificates, ClusterNode, System
@@ -196,6 +196,8 @@ class Cluster:
                 self._joins.begin(node, units, group)
         if name == "plasmavmc":
             if active:
+                if node.system is not None:
+                    node.system.files.mkdir(VM_DIRECTORY, parents=True)
                 for vm in self.vms.on(node.name):
                     self._place(node, vm.id)
             else:

@@ -14,6 +14,7 @@ from plasmatui.sim.cluster.node import ClusterNode
 from plasmatui.sim.cluster.raft import Group, Member, Replica
 
 DIRECTORIES = {"chainfire": "/var/lib/chainfire", "flaredb": "/var/lib/flaredb"}
+VM_DIRECTORY = "/var/lib/plasmavmc"
 OWNERS = {"chainfire": 990, "flaredb": 991}
 """User ids of the services. Only these users may read the directories."""
 _TABLE = 48 * 1024

@@ -51,6 +51,7 @@ async def test_service_without_a_unit_is_not_backed_up_as_stopped(monkeypatch, u
     assert record.call_args.args[0].quiesced is (unit != NO_UNIT)
 
     answer(monkeypatch, backup_plan, services_to_back_up=(service,), read_data_to_back_up=found, plan_steps=())
+    answer(monkeypatch, backup_plan, services_with_unknown_data=())
     plan = await backup_plan._complete_plan(BackupOrder(), NodePlan("n1"), Mock(), {})
     assert ("crash-consistent" if unit == NO_UNIT else "is not running") in plan.notes[-1]
 
