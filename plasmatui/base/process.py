@@ -10,7 +10,7 @@ import signal
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from plasmatui.base.proxies import proxy_hint
 from plasmatui.base.secret_arguments import mask_secret_arguments
@@ -20,6 +20,9 @@ MAX_OUTPUT_BYTES: Final = 1 << 20
 
 TERMINATE_TIMEOUT: Final = 5.0
 """Seconds between SIGTERM and SIGKILL."""
+
+CANNOT_RUN_STATUSES: Final = (126, 127)
+"""A shell's exit statuses for a program that is not executable, or is not found."""
 
 LAST_OUTPUT_TIMEOUT: Final = 1.0
 """Seconds for the rest of a program's output after its exit."""
@@ -59,10 +62,25 @@ class _ExitWatcher(asyncio.SubprocessProtocol):
         self.output_closed.set()
 
 
+class ProgramFailure(NamedTuple):
+    """Why a program has failed. `cannot_run`: it, or a program that it calls, is missing or not executable."""
+
+    text: str
+    cannot_run: bool = False
+
+
 async def run_and_describe_failure(
     argv: Sequence[str], *, timeout: float, stdin: bytes = b"", quote: Callable[[str, str], str] = operator.add
 ) -> str:
-    """Run a program. Return why it failed, with its last line, which is not cleaned. Return "" if it succeeded.
+    """Return the text of `run_and_find_failure`, or "" if the program succeeded."""
+    failure = await run_and_find_failure(argv, timeout=timeout, stdin=stdin, quote=quote)
+    return failure.text if failure else ""
+
+
+async def run_and_find_failure(
+    argv: Sequence[str], *, timeout: float, stdin: bytes = b"", quote: Callable[[str, str], str] = operator.add
+) -> ProgramFailure | None:
+    """Run a program. Return why it failed, with its last line, which is not cleaned. Return None if it succeeded.
 
     Only its exit is awaited: it may leave a child that delivers a message, and keeps the output open.
     `quote` joins our words and that line.
@@ -73,7 +91,7 @@ async def run_and_describe_failure(
             _ExitWatcher, *argv, stderr=asyncio.subprocess.STDOUT, start_new_session=True
         )
     except OSError as error:
-        return f"{name} cannot be run: {error.strerror}"
+        return ProgramFailure(f"{name} cannot be run: {error.strerror}", cannot_run=True)
     try:
         pipe = transport.get_pipe_transport(0)
         assert isinstance(pipe, asyncio.WriteTransport)
@@ -81,17 +99,18 @@ async def run_and_describe_failure(
         pipe.close()
         await asyncio.wait_for(program.exited.wait(), timeout)
     except TimeoutError:
-        return f"{name} did not end within {timeout:g} s{proxy_hint()}"
+        return ProgramFailure(f"{name} did not end within {timeout:g} s{proxy_hint()}")
     finally:
         if not program.exited.is_set():
             await _stop_process_group(transport.get_pid(), program.exited.wait)
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(program.output_closed.wait(), LAST_OUTPUT_TIMEOUT)
     if transport.get_returncode() == 0:
-        return ""
+        return None
     last = mask_secret_arguments(program.output_tail.decode(errors="replace"), argv).strip().splitlines()[-1:]
     ended = f"ended with status {transport.get_returncode()}{proxy_hint()}"
-    return f"{name} {quote(f'{ended}: ', last[0]) if last else ended}"
+    text = f"{name} {quote(f'{ended}: ', last[0]) if last else ended}"
+    return ProgramFailure(text, transport.get_returncode() in CANNOT_RUN_STATUSES)
 
 
 async def run(

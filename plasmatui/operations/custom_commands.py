@@ -203,6 +203,13 @@ async def run_health_hooks(work: NodeWork, only: tuple[str, ...] | None = None) 
     return ""
 
 
+async def find_hook_failure(work: NodeWork, own: OwnCommand) -> process.ProgramFailure | None:
+    """As `try_command`, for a caller who must know whether the command could run at all."""
+    argv = command_argv(own, work.node, work.site.inventory())
+    private.format_private_command(argv)
+    return await process.run_and_find_failure(argv, timeout=own.limit, quote=private.quote_private_text)
+
+
 async def try_command(work: NodeWork, own: OwnCommand) -> str:
     """Run a command once for the node. Return why it failed, or ""."""
     argv = command_argv(own, work.node, work.site.inventory())

@@ -182,6 +182,16 @@ findings:
     example:
       - 'node07: Power-cycle the machine: this step was started, and it is unknown whether it finished.'
 
+  - id: check-unusable
+    title: custom check cannot run
+    severity: error
+    fails_again: true
+    cause: A custom check could not run before or after an update or reboot. The node keeps its system, and the rollout stops.
+    remedy: Correct `policy.check` or the hook `healthy` in the inventory, or install its program. Then run the command again.
+    seen: The check's program is missing or not executable, or the check exits with 126 or 127.
+    example:
+      - 'node04: `policy.check` cannot run: the command of `policy.check` exited with code 127'
+
   - id: inventory
     title: inventory not updated
     severity: error

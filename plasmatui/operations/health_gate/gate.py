@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base.process import CANNOT_RUN_STATUSES, ProgramFailure
 from plasmatui.base.secret_arguments import mask_secret_arguments
 from plasmatui.cluster.request_descriptions import member_list_requests
 from plasmatui.inventory.inventory import NO_UNIT
@@ -78,7 +79,7 @@ MAX_BASELINE_SAMPLES: Final = 3
 QUERY_TIMEOUT: Final = 60.0
 USER_CHECK_TIMEOUT: Final = 60.0
 
-_POLICY_CHECK: Final = "policy.check"
+POLICY_CHECK: Final = "policy.check"
 _ALL_CHECKS: Final = ("passed",)
 
 _UNFINISHED_BOOT_PROBLEM: Final = HealthProblem(
@@ -392,10 +393,21 @@ def _are_units_settled(sample: HealthSample, baseline: HealthBaseline) -> bool:
     return not (units.is_booting or wrong) and all(unit.is_up for unit in sample.service_units.values())
 
 
+def _user_check_names(work: NodeWork) -> list[str]:
+    names = [POLICY_CHECK] if work.site.inventory().policy.check else []
+    return [*names, *health_hooks(work)]
+
+
+def excused_user_checks(work: NodeWork, baseline: HealthBaseline) -> list[str]:
+    """Return the inventory keys of the user's checks that the gate ignores, because they failed before the change."""
+    if baseline.checks == _ALL_CHECKS:
+        return []
+    return [name for name in _user_check_names(work) if name not in baseline.checks]
+
+
 async def _find_passing_user_checks(work: NodeWork) -> tuple[str, ...]:
     """Run each of the user's checks, and return the value for `HealthBaseline.checks`."""
-    names = [_POLICY_CHECK] if work.site.inventory().policy.check else []
-    names += health_hooks(work)
+    names = _user_check_names(work)
     passing = [name for name in names if not await _run_user_checks(work, (name,))]
     return _ALL_CHECKS if names and passing == names else tuple(passing)
 
@@ -405,21 +417,28 @@ async def _run_user_checks(work: NodeWork, names: tuple[str, ...]) -> str:
 
     Run only those in `names`, unless that is `_ALL_CHECKS`. Return the reason if one fails, else an empty string.
     """
-    check = work.site.inventory().policy.check
     only = None if names == _ALL_CHECKS else names
-    if not check or (only is not None and _POLICY_CHECK not in only):
-        return await run_health_hooks(work, only)
+    if (only is None or POLICY_CHECK in only) and (failure := await find_policy_check_failure(work)):
+        return failure.text
+    return await run_health_hooks(work, only)
+
+
+async def find_policy_check_failure(work: NodeWork) -> ProgramFailure | None:
+    """Run the inventory's `policy.check` on the node, if there is one. Raises `CommandError`."""
+    if not (check := work.site.inventory().policy.check):
+        return None
     try:
         with withheld_from_trace("policy.check"):
             ran = await system_host(work).run(("sh", "-c", check), timeout=USER_CHECK_TIMEOUT)
     except ProgramTimeoutError:
-        return f"the command of `policy.check` did not end within {USER_CHECK_TIMEOUT:g} s"
-    output = (ran.err.strip() or ran.out.strip()).decode(errors="replace").splitlines()
+        return ProgramFailure(f"the command of `policy.check` did not end within {USER_CHECK_TIMEOUT:g} s")
     if ran.status == 0:
-        return await run_health_hooks(work, only)
+        return None
+    output = (ran.err.strip() or ran.out.strip()).decode(errors="replace").splitlines()
     ended = f"exited with code {ran.status}"
     ended = private.quote_private_text(f"{ended}: ", mask_secret_arguments(output[-1], (check,))) if output else ended
-    return clean_line(f"the command of `policy.check` {ended}", 300)
+    text = clean_line(f"the command of `policy.check` {ended}", 300)
+    return ProgramFailure(text, ran.status in CANNOT_RUN_STATUSES)
 
 
 def _is_down(unit: Unit | None) -> bool:

@@ -33,6 +33,7 @@ from plasmatui.operations.drain.rolling_steps import (
     was_drained_by_user,
     with_waves_and_drains,
 )
+from plasmatui.operations.health_gate.excused_checks import excused_checks_steps, recheck_excused_checks
 from plasmatui.operations.health_gate.gate import (
     ProblemFinder,
     baseline_step,
@@ -129,6 +130,7 @@ def plan_steps(order: RebootOrder, node: str, site: SiteAccess) -> tuple[Step, .
         check,
         health_gate_step("see-health-again", site, order.settle, soak_seconds_of(order.soak, order.settle)),
         *return_to_service_steps(order, node, site),
+        *excused_checks_steps(node, site),
     )
 
 
@@ -234,10 +236,11 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
         work.turns.mark_exempt(work.node)  # its drain alone must not make it count as the canary
     if need is not None and need.answer is not Reboot.YES:
         _end_without_reboot(work, need)
-        return
-    work.update_record(after="rebooted")
-    if order.if_needed:
-        await _warn_if_still_needed(work)
+    else:
+        work.update_record(after="rebooted")
+        if order.if_needed:
+            await _warn_if_still_needed(work)
+    await recheck_excused_checks(work)
 
 
 async def _warn_if_still_needed(work: NodeWork) -> None:

@@ -20,6 +20,7 @@ from plasmatui.operations.drain.rolling_steps import (
     wait_turn_step,
     with_waves_and_drains,
 )
+from plasmatui.operations.health_gate.excused_checks import excused_checks_steps, recheck_excused_checks
 from plasmatui.operations.health_gate.gate import soak_seconds_of
 from plasmatui.operations.install.closures import build_closure, builds_on_node, closure_steps, copy_closure
 from plasmatui.operations.kind import implements
@@ -81,6 +82,7 @@ def plan_steps(order: UpdateOrder, node: str, site: SiteAccess) -> tuple[Step, .
         *(() if order.next_boot else (wait_turn_step(order, site, "every system is built"),)),
         *plan_change_steps(_change_method(order), node, site),
         *write_lock_steps(order),
+        *(() if order.next_boot else excused_checks_steps(node, site)),
     )
 
 
@@ -132,7 +134,14 @@ async def update(work: NodeWork, order: UpdateOrder) -> None:
     """Update the node to its new system, or leave it as it was."""
     if why := why_lock_not_renewed(order):
         raise NodeFailedError("build-failed", f"{work.node}: {why}")
-    await save_renewed_lock(work, changed=await _update_node(work, order))
+    changed = await _update_node(work, order)
+    await save_renewed_lock(work, changed=changed)
+    if changed and not _waits_for_reboot(work, order):
+        await recheck_excused_checks(work)
+
+
+def _waits_for_reboot(work: NodeWork, order: UpdateOrder) -> bool:
+    return order.reboot is RebootRule.NEVER and bool(why_not_activated_live(work))
 
 
 async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
@@ -173,7 +182,7 @@ async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
         method = _change_method(order, canary=is_canary(work))
         with _warn_of_earlier_rejection(work, state):
             await change_system(work, method, target, state, boot_entry_limit(options or {}))
-        if order.reboot is RebootRule.NEVER and why_not_activated_live(work):
+        if _waits_for_reboot(work, order):
             work.turns.mark_exempt(work.node)  # the new system has not run, so the next node is the canary
     if order.ssh_port and system_host(work).target.port == order.ssh_port:
         work.add_to_message(
