@@ -135,7 +135,7 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
         layout: None unless NixOS is installed.
         does_not_build: its new system has failed to build, so the rest is not expected to happen.
         release: the change of the NixOS release, or else of nixpkgs' date; None if there is none, or it is not known.
-        downgrade: a warning if the new system is the older one.
+        downgrade: a warning if the new system is the older one. was_rejected: the node has rejected it before.
     """
 
     reboots: Reboot = Reboot.NO
@@ -156,6 +156,7 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
     does_not_build: bool = False
     release: Change | None = None
     downgrade: str = ""
+    was_rejected: bool = False
 
 
 class GuardName(StrEnum):

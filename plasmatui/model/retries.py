@@ -154,6 +154,8 @@ def order_of_retry(order: Order, planned: Order | None, bases: Mapping[str, Basi
     """
     if isinstance(order, UpdateOrder | RebootOrder | RollbackOrder) and isinstance(planned, type(order)):
         order = replace(order, leaders=planned.leaders, busy=planned.busy)
+    if isinstance(order, UpdateOrder) and isinstance(planned, UpdateOrder):
+        return replace(order, downgraded=planned.downgraded, rejected=planned.rejected)
     if isinstance(order, BackupOrder) and isinstance(planned, BackupOrder):
         return replace(order, leaders=planned.leaders)
     if isinstance(order, RebootOrder) and isinstance(planned, RebootOrder):

@@ -36,10 +36,13 @@ def test_question_shows_what_changes_and_names_a_downgrade():
         assert ("NixOS 25.05 of 2025-08-01 -> " in question, "downgrade" in question) == (True, False)
 
 
-def test_unattended_downgrade_is_deployed_with_a_warning():
+def test_unattended_downgrade_needs_an_override():
     with scene_of(PLAIN) as scene:
         version = release(scene.site.quick, 1, of="24.11")
-        ran = scene.type("update NODE -y --soak 1")
+        ran = scene.type("update NODE -y --soak 1 --override rejected")
+        assert (ran.code != 0, scene.site.system(scene.node).current.version != version) == (True, True)
+        assert "--override downgrade" in output_of(ran)
+        ran = scene.type("update NODE -y --soak 1 --override downgrade")
         assert (ran.code, scene.site.system(scene.node).current.version) == (0, version)
         assert "This is a downgrade" in output_of(ran)
 

@@ -22,6 +22,7 @@ from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
 from plasmatui.model.hazards import HazardKind
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Pace, Plan
+from plasmatui.model.orders.update import UpdateRisk
 from plasmatui.model.retries import failed_nodes, order_again, order_of_retry, plan_of_retry
 from plasmatui.model.rows import summarized
 from plasmatui.model.system import EditConflictError, flake_of
@@ -385,11 +386,11 @@ class OperationRequests:
         Return whether it overrides all guards.
         """
         known = self._runner.guarded_workloads()
-        if strange := [name for name in body.override if name not in (*known, HazardKind.BUSY)]:
+        if strange := [name for name in body.override if name not in (*known, HazardKind.BUSY, *UpdateRisk)]:
             names = ", ".join(known) or "this inventory has none"
             text = (
-                f"--override takes `{HazardKind.BUSY}`, or the name of a Kubernetes, Slurm or Ceph service ({names}), "
-                f"not {strange[0]!r}"
+                f"--override takes `{'`, `'.join((HazardKind.BUSY, *UpdateRisk))}`, or the name of a Kubernetes, "
+                f"Slurm or Ceph service ({names}), not {strange[0]!r}"
             )
             raise ProblemError("bad-input", f"{text}; the quorum guard needs --override-quorum CLUSTER")
         typed = body.override_quorum

@@ -1,5 +1,6 @@
 """Operations that change a node's system: updates, reboots, rollbacks."""
 
+from enum import StrEnum
 from typing import Annotated
 
 import msgspec
@@ -9,6 +10,14 @@ from plasmatui.model.order import BaseOrder, Option, order
 from plasmatui.model.system import Flake, NixPath
 from plasmatui.model.traits import Retry, Subject, Traits
 from plasmatui.model.words import RebootRule
+
+
+class UpdateRisk(StrEnum):
+    """What an update does only if a person has seen it, or `--override` names it. The values are the words for that."""
+
+    DOWNGRADE = "downgrade"
+    REJECTED = "rejected"
+
 
 MAX_COMMAND = 8000
 RUN_TIMEOUT = 3600
@@ -118,6 +127,10 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
     ] = False  # fmt: skip
     ignore_units: IgnoreUnits = ()
     nix_path: NixPath = msgspec.UNSET
+    downgraded: tuple[str, ...] = ()
+    """Nodes for which the plan has named a downgrade, filled in by the plan."""
+    rejected: tuple[str, ...] = ()
+    """Nodes for which the plan has said that they have rejected their new system before, filled in by the plan."""
 
     def wrong(self) -> str:
         if self.next_boot and self.reboot in (RebootRule.ALWAYS, RebootRule.INSTEAD):

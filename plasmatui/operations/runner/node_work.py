@@ -639,6 +639,10 @@ class NodeWork:
         done = step is not None and step.result is StepResult.DONE and step.value
         return msgspec.json.decode(step.value, type=kind) if step is not None and done else None
 
+    def is_check_overridden(self, name: str) -> bool:
+        """Whether `--override` names this check."""
+        return name in self._context.overridden_workloads
+
     @property
     def is_guard_overridden(self) -> bool:
         """Whether a person overrode the guard by typing the cluster's name."""

@@ -22,6 +22,7 @@ from plasmatui.model.words import Health, Power
 from plasmatui.operations.kind import FinalState, OperationKind
 from plasmatui.operations.kind_registry import command_name_of, confirmation_level_of, kind_of
 from plasmatui.operations.runner.confirmed_down import is_confirmed_down
+from plasmatui.operations.runner.failed_revisions import describe_failed_revision
 from plasmatui.operations.runner.flake_locking import (
     builds_from_flake,
     lock_flake_for_order,
@@ -118,6 +119,8 @@ async def _make_plan(
     notes: tuple[str, ...] = (other,) if other else ()
     notes += boot_notes
     notes += (unlocked,) if unlocked else ()
+    if flake is not None and (failed := describe_failed_revision(site.memory, flake.reference)):
+        notes += (f"Warning: {failed}.",)
     if builds_from_flake(order):
         from plasmatui.operations.runner.firewall_notes import firewall_notes_for_plan
 

@@ -46,6 +46,7 @@ from plasmatui.operations.update.consequences import (
     with_service_restarts,
 )
 from plasmatui.operations.update.system_change_types import ChangeMethod
+from plasmatui.operations.update.update_risks import REJECTED_BEFORE_TEXT, running_version
 from plasmatui.remote.batch import run_batch_with_retries
 from plasmatui.remote.retrying import run_with_retries
 
@@ -58,8 +59,6 @@ second."""
 MAX_PACKAGES_IN_PLAN: Final = 12
 
 MAX_PACKAGES_IN_LOG: Final = 500
-
-REJECTED_BEFORE_TEXT: Final = "this same system has failed here before, and was rejected"
 
 
 def list_changes_step(node: str) -> Step:
@@ -213,7 +212,7 @@ class _UpdatePreview:
         )
         for text in warned + await node_warnings(node, site, options):
             self._add_note(node, text)
-        return _with_release_change(plan, _running_version(node, site), parse_version(built.toplevel))
+        return _with_release_change(plan, running_version(node, site), parse_version(built.toplevel))
 
     async def _with_boot_consequences(self, plan: NodePlan, new: str, options: Mapping[str, Any]) -> NodePlan:
         listing, parameters = [
@@ -229,6 +228,7 @@ class _UpdatePreview:
             return replace(plan, consequences=replace(plan.consequences, restarts=(), packages=0, unchanged=True))
         if state.new_system_mark is Mark.REJECTED:
             self._add_note(plan.node, REJECTED_BEFORE_TEXT)
+            plan = replace(plan, consequences=replace(plan.consequences, was_rejected=True))
         if plan.consequences.reboots is Reboot.NO and not plan.skipped and new != state.facts.booted:
             keep = self._site.inventory().policy.keep_generations
             if warning := lost_fallback_warning(state, options, keep):
@@ -286,13 +286,8 @@ def _running_system(node: str, site: SiteAccess) -> str:
     return system.base if system is not None and system.base else SYSTEM_PROFILE
 
 
-def _running_version(node: str, site: SiteAccess) -> NixosVersion | None:
-    system = site.state(node).facts.system
-    return None if system is None else parse_version(system.version)
-
-
 def _release_change_lines(node: str, site: SiteAccess, toplevel: str) -> tuple[str, ...]:
-    old, new = _running_version(node, site), parse_version(toplevel)
+    old, new = running_version(node, site), parse_version(toplevel)
     return (f"NixOS {old} -> {new}",) if old and new and old != new else ()
 
 
@@ -309,7 +304,7 @@ def _with_release_change(plan: NodePlan, old: NixosVersion | None, new: NixosVer
 
 
 def _downgrade_warnings(node: str, site: SiteAccess, toplevel: str) -> tuple[str, ...]:
-    warning = downgrade_warning(_running_version(node, site), parse_version(toplevel))
+    warning = downgrade_warning(running_version(node, site), parse_version(toplevel))
     return () if warning is None else (warning,)
 
 

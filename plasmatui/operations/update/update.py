@@ -11,7 +11,7 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, Order, UpdateOrder
 from plasmatui.model.step import Fact, Step
-from plasmatui.model.system import Mark
+from plasmatui.model.system import Mark, flake_of
 from plasmatui.model.words import RebootRule
 from plasmatui.operations.drain.rolling_steps import (
     is_canary,
@@ -25,6 +25,11 @@ from plasmatui.operations.health_gate.gate import soak_seconds_of
 from plasmatui.operations.install.closures import build_closure, builds_on_node, closure_steps, copy_closure
 from plasmatui.operations.kind import implements
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, message_with_remedy
+from plasmatui.operations.runner.failed_revisions import (
+    describe_failed_revision,
+    note_failed_revision,
+    note_working_revision,
+)
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -45,14 +50,15 @@ from plasmatui.operations.update.flake_lock_update import (
     write_lock_steps,
 )
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT, read_nixos_facts
+from plasmatui.operations.update.known_generations import load_known_generations
 from plasmatui.operations.update.package_diff import (
-    REJECTED_BEFORE_TEXT,
     list_changes_step,
     log_package_changes,
     with_update_preview,
 )
 from plasmatui.operations.update.system_change_types import ChangeMethod, OldSystem, TargetSystem
 from plasmatui.operations.update.trial_activation import why_not_activated_live
+from plasmatui.operations.update.update_risks import REJECTED_BEFORE_TEXT, require_risks_accepted, with_risks_shown
 
 
 def _change_method(order: UpdateOrder, *, canary: bool = True) -> ChangeMethod:
@@ -101,6 +107,7 @@ async def complete_plans(
         return order, tuple(NodePlan(plan.node, skipped=f"{plan.node}: {why}", error="build-failed") for plan in plans)
     looked = await asyncio.gather(*(_with_running_system(plan, site) for plan in plans))
     plans = with_lock_notes(order, await with_update_preview(order, _change_method(order), looked, site))
+    order = with_risks_shown(order, plans)
     return (order, plans) if order.next_boot else await with_waves_and_drains(order, plans, site)
 
 
@@ -179,8 +186,10 @@ async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
         state = await _try_read_boot_state(work, target)
         if _finish_if_unchanged(work, order, state, target):  # somebody has switched it while it waited
             return False
+        if not has_change_begun(work):
+            await require_risks_accepted(work, order, target.system, state)
         method = _change_method(order, canary=is_canary(work))
-        with _warn_of_earlier_rejection(work, state):
+        with _tracking_revision(work, order, target), _warn_of_earlier_rejection(work, state):
             await change_system(work, method, target, state, boot_entry_limit(options or {}))
         if _waits_for_reboot(work, order):
             work.turns.mark_exempt(work.node)  # the new system has not run, so the next node is the canary
@@ -192,10 +201,31 @@ async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
 
 
 @contextlib.contextmanager
+def _tracking_revision(work: NodeWork, order: UpdateOrder, target: TargetSystem) -> Iterator[None]:
+    """Say where else the flake's revision has failed, and record whether it works in the block."""
+    flake, memory = flake_of(order), work.site.memory
+    if flake is None:
+        yield
+        return
+    failed_elsewhere = describe_failed_revision(memory, flake.reference, except_on=work.node)
+    try:
+        yield
+    except NodeFailedError as error:
+        if load_known_generations(work.node, memory).marks.get(target.system) is Mark.REJECTED:
+            note_failed_revision(memory, flake, work.node, work.operation_number)
+        if failed_elsewhere:
+            error.message = f"{error.message.removesuffix('.')}. Warning: {failed_elsewhere}"
+        raise
+    work.add_to_message(failed_elsewhere)
+    if not order.next_boot and not _waits_for_reboot(work, order):
+        note_working_revision(memory, flake)
+
+
+@contextlib.contextmanager
 def _warn_of_earlier_rejection(work: NodeWork, state: BootState | None) -> Iterator[None]:
     """If the new system was rejected on this node before, add a warning to the log and to the block's result or error.
 
-    With -y, nobody has read that warning in the plan.
+    With --override, nobody has read that warning in the plan.
     """
     if state is None or state.new_system_mark is not Mark.REJECTED:
         yield

@@ -1,0 +1,64 @@
+"""Remembers the revisions of the flake that a node has rejected, so that none is deployed elsewhere in silence.
+
+A failure on one node stops no other, because their systems differ.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from plasmatui.decoding import prepare_decoding
+from plasmatui.model.system import LockedFlake
+from plasmatui.operations.runner.interfaces import KeyValueStore
+
+_KEY: Final = "failed-revisions"
+MAX_FAILURES: Final = 50
+
+
+class _Failure(msgspec.Struct, frozen=True):
+    """`reference` is that of the `LockedFlake`, and `name` is how it is shown."""
+
+    reference: str
+    name: str
+    node: str
+    operation: int
+
+
+class _Failures(msgspec.Struct, frozen=True):
+    oldest_first: tuple[_Failure, ...] = ()
+
+
+prepare_decoding(_Failures)
+
+
+def note_failed_revision(kv_store: KeyValueStore, flake: LockedFlake, node: str, operation: int) -> None:
+    name = f"revision {flake.revision[:12]}" if flake.revision and not flake.dirty else "this state of the flake"
+    others = [each for each in _load(kv_store) if (each.reference, each.node) != (flake.reference, node)]
+    _save(kv_store, [*others, _Failure(flake.reference, name, node, operation)])
+
+
+def note_working_revision(kv_store: KeyValueStore, flake: LockedFlake) -> None:
+    """Forget the failures of a revision that has since passed a health gate."""
+    failures = _load(kv_store)
+    if any(each.reference == flake.reference for each in failures):
+        _save(kv_store, [each for each in failures if each.reference != flake.reference])
+
+
+def describe_failed_revision(kv_store: KeyValueStore, reference: str, *, except_on: str = "") -> str:
+    """Return where the flake with this `reference` has failed, or ""."""
+    failures = [each for each in _load(kv_store) if each.reference == reference and each.node != except_on]
+    places = " and ".join(f"on {each.node} in operation {each.operation}" for each in failures[-3:])
+    return f"{failures[-1].name} has failed {places}, and was rolled back there" if failures else ""
+
+
+def _load(kv_store: KeyValueStore) -> tuple[_Failure, ...]:
+    try:
+        return msgspec.json.decode(kv_store.get(_KEY) or b"{}", type=_Failures).oldest_first
+    except msgspec.DecodeError:  # another version wrote it
+        return ()
+
+
+def _save(kv_store: KeyValueStore, failures: list[_Failure]) -> None:
+    kv_store.put(_KEY, msgspec.json.encode(_Failures(tuple(failures[-MAX_FAILURES:]))))

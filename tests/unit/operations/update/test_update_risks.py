@@ -1,0 +1,39 @@
+"""Who may accept a downgrade, or a system that the node has rejected."""
+
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from plasmatui.model.operation import UpdateOrder
+from plasmatui.model.system import Mark
+from plasmatui.operations.update.update_risks import require_risks_accepted
+from tests.support.stepwork import StepWork, failure_of
+
+SYSTEM = "/nix/store/a-nixos-system-n1-25.05.20250801.c7ab75f"
+OLDER, NEWER = "25.05.20250701.aaaaaaa", "25.05.20250901.aaaaaaa"
+SHOWN = UpdateOrder(rejected=("n1",))
+
+
+@pytest.mark.parametrize(
+    ("running", "mark", "order", "is_unattended", "overrides", "outcome"),
+    [
+        (OLDER, Mark.UNTRIED, UpdateOrder(), True, (), "deployed"),
+        ("25.11pre-git", Mark.NONE, UpdateOrder(), True, (), "deployed"),
+        (OLDER, Mark.REJECTED, SHOWN, True, (), "skipped"),
+        (OLDER, Mark.REJECTED, UpdateOrder(), True, ("rejected",), "deployed"),
+        (NEWER, Mark.REJECTED, UpdateOrder(), True, ("rejected",), "skipped"),
+        (OLDER, Mark.REJECTED, SHOWN, False, (), "deployed"),
+        (NEWER, Mark.REJECTED, SHOWN, False, (), "asked"),
+    ],
+)
+async def test_risk_needs_its_override_or_a_person_who_has_seen_it(
+    running, mark, order, is_unattended, overrides, outcome
+):
+    work = StepWork()
+    work.unattended, work.is_check_overridden = is_unattended, overrides.__contains__
+    work.ask_operator = AsyncMock(return_value="stop")
+    state = SimpleNamespace(facts=SimpleNamespace(version=running), new_system_mark=mark)
+    error = await failure_of(require_risks_accepted(work, order, SYSTEM, state))
+    assert (error is None, work.ask_operator.called) == (outcome == "deployed", outcome == "asked")
+    assert work.turns.mark_exempt.called is (error is not None)
