@@ -71,6 +71,7 @@ async def site(tmp_path: Path, data: Path | None = None) -> AsyncIterator[Site]:
     url = f"http://127.0.0.1:{listener.getsockname()[1]}/boot.ipxe"
     options = RackOptions(nodes=2, port=0, on=0, speed=100, boot=ServiceOptions(boot_url=url))
     async with Rack(options) as rack:
+        states.set_state([mac for each in rack.machines.values() for mac in each.identity.macs], "pending", "test")
         source: BootConfigSource = (
             InventorySource(rack.inventory_path, images) if data is None else open_data_directory(data)
         )
@@ -143,7 +144,7 @@ async def test_an_installed_machine_boots_its_disk_although_its_firmware_tries_t
         machine.installed = True
         async with httpx.AsyncClient() as client:
             assert (await client.post(found[1])).status_code == 200
-        assert all(here.states.is_installed(mac) for mac in machine.identity.macs[:1])
+        assert all(here.states.get(mac).state == "installed" for mac in machine.identity.macs[:1])
         machine.set_flags(BootFlags.of(Device.PXE))
         second = record(here.rack, ["node01"])["node01"]
         machine.order(PowerAction.CYCLE)

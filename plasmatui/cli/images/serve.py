@@ -190,7 +190,7 @@ def _run_boot_servers(
     states = _open_boot_states(locations) if locations.installs_once or locations.data_path is None else None
     tls = _listen_for_https(pxe, web_ssl, (host, port, interface), log)
     listener = tls.socket if tls is not None and web_ssl is not None else _listen(host, port, interface)
-    if supervisor is not None:
+    if isinstance(source, InventorySource):
         log("a node boots from its disk unless an operation boots it, or it is pending")
     elif states is not None:
         installed_count = sum(machine.state == "installed" for machine in states.read_all().values())

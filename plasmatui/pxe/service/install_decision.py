@@ -12,8 +12,8 @@ from plasmatui.pxe.service.query import make_query
 def boots_from_disk_since(source: BootConfigSource, states: InstallStateStore, mac: str) -> float | None:
     """Return since when a machine boots from its disk (Unix seconds, 0 for always), or None if it gets its installer.
 
-    An operation counts first, then what a person or the machine has reported. Of a machine without a recorded state,
-    the built-in servers assume that it is in use, and the plain boot service that it is new.
+    An operation counts first, then what a person or the machine has reported. A machine without a recorded state is
+    taken to be in use if the source is an inventory, and to be new if it is a data directory.
 
     Raises:
         StateFileError: the states cannot be read.
@@ -25,10 +25,6 @@ def boots_from_disk_since(source: BootConfigSource, states: InstallStateStore, m
             offer = OfferStore(states.path).get(node.name)
             if offer is not None and offer.awaits_boot:
                 return None
-        if state is None and source.inventory.pxe.builtin:
+        if state is None:
             return 0.0
-        if state is None:  # a card that was added to an installed node does not make it a new one
-            state = next(
-                (states.get(other) for other in source.macs_of_machine(mac) if states.is_installed(other)), None
-            )
     return state.since if state is not None and state.state == INSTALLED else None

@@ -1,6 +1,6 @@
 """Install machines only once: record in a small file which installations are pending and which are done.
 
-An unknown machine counts as pending. Once it or an operator reports it as installed, it boots from its disk. Otherwise
+Once a pending machine or an operator reports it as installed, it boots from its disk. Otherwise
 a machine whose firmware tries the network first would be installed again and again. A report over HTTP needs a token
 from the script that the machine booted with. The token becomes invalid when the machine's state changes.
 """
@@ -82,11 +82,6 @@ class InstallStateStore:
     def read_all(self) -> dict[str, MachineState]:
         """Return all states. Raises StateFileError."""
         return dict(self._load().machines)
-
-    def is_installed(self, mac: str) -> bool:
-        """Whether a machine is installed and boots from its disk. Raises StateFileError."""
-        state = self.get(mac)
-        return state is not None and state.state == INSTALLED
 
     def set_state(self, macs: Iterable[str], state: str, reported_by: str) -> tuple[str, ...]:
         """Set the state of machines. Return the addresses whose state has changed.

@@ -87,6 +87,8 @@ def test_explain_from_the_inventory(cli: Cli, inventory: Path) -> None:
         "version: 1\ncluster: {name: lab}\npxe: {assets: " + str(inventory.parent / "none") + "}\n"
         f"profiles: {{worker: {{}}}}\nnodes: {{node01: {{profile: worker, mac: '{MAC}'}}}}\n"
     )
+    assert "so it boots from its disk" in cli("serve", "explain", "--mac", MAC).out
+    cli("serve", "pending", "node01")
     outcome = cli("serve", "explain", "--mac", MAC)
     assert outcome.code == 0
     assert f"1. {MAC} is a MAC of node node01" in outcome.out

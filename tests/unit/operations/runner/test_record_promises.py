@@ -104,7 +104,7 @@ def test_an_operation_withdraws_only_its_own_offer(work, owner, stays):
 async def test_an_installed_node_is_left_to_its_disk_and_a_host_without_a_boot_service_gets_no_file(work):
     for _ in range(2):
         await boot_service_control.tell_boot_service_installed(work)
-    assert (work.states.is_installed(MAC), work.states.get(MAC).changes, len(work.lines)) == (True, 1, 1)
+    assert (work.states.get(MAC).state, work.states.get(MAC).changes, len(work.lines)) == (INSTALLED, 1, 1)
     work.states.path.unlink()
     await boot_service_control.offer_installer(work, 60)
     assert (boot_service_control.open_installer_offers(work.site.inventory()), work.offers.awaiting_boot()) == (
@@ -153,9 +153,9 @@ def test_an_installed_node_gets_its_installer_only_while_an_offer_waits(work, tm
 
 @pytest.mark.parametrize(
     ("builtin", "state", "gets_installer"),
-    [(True, None, False), (True, PENDING, True), (False, None, True), (False, INSTALLED, False)],
+    [(True, None, False), (True, PENDING, True), (False, None, False), (False, PENDING, True)],
 )
-def test_only_the_built_in_servers_take_an_unknown_node_to_be_in_use(work, tmp_path, builtin, state, gets_installer):
+def test_a_node_without_a_recorded_state_is_taken_to_be_in_use(work, tmp_path, builtin, state, gets_installer):
     path = tmp_path / "inventory.yaml"
     path.write_text(path.read_text() + "pxe: {dhcp: builtin, interface: lo}\n" * builtin)
     if state:

@@ -15,10 +15,12 @@ from plasmatui.checks.pxe_server_https import check_https_port
 from plasmatui.cli.main import run
 from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
+from plasmatui.paths import boot_states
 from plasmatui.pxe.render import dnsmasq, firewall
 from plasmatui.pxe.render.site import make_site
 from plasmatui.pxe.service import handshake
 from plasmatui.pxe.service.data_directory import open_data_directory
+from plasmatui.pxe.service.install_once import InstallStateStore
 from plasmatui.pxe.service.server import BootService, open_listening_socket
 from plasmatui.pxe.service.tls import server_context
 from tests.support.serving import certify, serve
@@ -95,6 +97,7 @@ def test_the_inventory_key_adds_https_and_boot_scripts_use_it(keys, tmp_path):
     path = inventory(tmp_path, f", https: {{cert: {keys}/web.crt, key: {keys}/web.key, port: {https}}}", http)
     with serve(tmp_path, "-i", path, "serve") as service:
         service.wait_for(f"and HTTPS on port {https}")
+        InstallStateStore(boot_states(path)).set_state([MAC], "pending", "test")
         for origin in (f"https://127.0.0.1:{https}", f"http://127.0.0.1:{http}"):
             script = get(keys, f"{origin}/ipxe?mac={MAC}").text
             assert f"set base https://127.0.0.1:{https}/boot\n" in script

@@ -51,6 +51,7 @@ async def goes_to_its_disk(client: httpx.AsyncClient) -> bool:
 
 
 async def test_a_pending_node_without_an_offer_gets_no_installer(service: Service) -> None:
+    service.states.set_state([MAC], "pending", "test")
     async with service.client() as client:
         assert await goes_to_its_disk(client)
         for url in (ANSWERS, f"/grub?mac={MAC}", f"/pixiecore/v1/boot/{MAC}", "/answers/..%2Fboot/T/a.cfg"):

@@ -154,6 +154,7 @@ def test_missing_and_odd_images_are_named(site: Path) -> None:
 async def test_a_node_is_installed_with_all_its_cards(site: Path, source: InventorySource) -> None:
     states = InstallStateStore(site / "state/boot.json")
     states.ensure_file()
+    states.set_state([MAC, SECOND, OTHER], "pending", "test")
     async with client_of(source, site / "images", states) as client:
         script = str(await body(client, f"/ipxe?mac={MAC}"))
         url = re.search(r"^set consoles plasmatui\.installed=(\S+) console=tty0 ", script, re.MULTILINE)
@@ -202,7 +203,9 @@ async def test_only_a_node_itself_reports_its_installation(site, source, monkeyp
     async with client_of(source, site / "images", states, sender) as client:
         url = f"/installed?mac={mac}&token={states.make_token(mac)}"
         answer = await client.post(url, headers={"X-Real-IP": forwarded})
-    assert (answer.status_code, states.is_installed(mac)) == ((200, True) if accepted else (403, False))
+    assert (answer.status_code, getattr(states.get(mac), "state", "") == "installed") == (
+        (200, True) if accepted else (403, False)
+    )
 
 
 async def test_health_quotes_neither_the_inventory_nor_its_path(site, source, client):

@@ -109,10 +109,10 @@ def test_the_file_is_private_whole_and_shared(states: InstallStateStore) -> None
     assert stat.S_IMODE(states.path.stat().st_mode) == 0o600
     other = InstallStateStore(states.path)
     assert states.set_state((MAC, OTHER), "installed", "me") == (MAC, OTHER)
-    assert other.is_installed(MAC)
+    assert other.get(MAC).state == "installed"
     assert other.set_state((MAC,), "installed", "you") == ()
     assert other.set_state((MAC,), "pending", "you") == (MAC,)
-    assert not states.is_installed(MAC)
+    assert states.get(MAC).state == "pending"
     state = states.get(MAC)
     assert state is not None
     assert (state.changes, state.by) == (2, "you")
