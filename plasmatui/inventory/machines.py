@@ -213,6 +213,7 @@ class Installer:
         kernel, initrds: paths below `pxe.assets`, or URLs. args: of the kernel, with placeholders.
         answers: template files, which are served by their names. values: the site's own placeholders.
         timeout: seconds from its boot to its report.
+        chooses_disks: the answer files may wipe disks that the node's `disks` do not name.
     """
 
     kernel: str
@@ -221,6 +222,7 @@ class Installer:
     answers: tuple[str, ...]
     values: tuple[tuple[str, str | Secret], ...] = ()
     timeout: int = 3600
+    chooses_disks: bool = False
 
 
 @dataclass(frozen=True)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_address
@@ -197,6 +197,16 @@ class ConnectionOpener:
         return bool(target.settings.host_key_rules.known_hosts_command) or any(
             self._make_host_key_checker(target, KnownKeysOnly(), "", "").known_hosts[:2]
         )
+
+    def known_key_removal_command(self, target: SshTarget, other_than: Collection[str]) -> str:
+        """Return the shell command that forgets the host keys known for `target`, or "" if it has none of its own.
+
+        Keys with the SHA-256 fingerprints `other_than` do not count, and neither does a certificate authority. Raises
+        `CommandError` if a host-key file cannot be read.
+        """
+        checker = self._make_host_key_checker(target, KnownKeysOnly(), "", "")
+        has_own_key = any(key.get_fingerprint() not in other_than for key in checker.known_hosts[0])
+        return checker.removal_command() if has_own_key else ""
 
     def replace_dead_ssh_agent(self) -> None:
         """Switch to an SSH agent that a client has offered, if the engine's current agent has ended."""

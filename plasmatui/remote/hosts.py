@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -160,6 +160,10 @@ class Hosts:
         Raises `CommandError` if a host-key file cannot be read.
         """
         return self._opener.knows_host_key(target)
+
+    def known_key_removal_command(self, target: SshTarget, other_than: Collection[str]) -> str:
+        """See `ConnectionOpener.known_key_removal_command`. `target` is a result of `resolve_target`."""
+        return self._opener.known_key_removal_command(target, other_than)
 
     async def needs_agent(self, node: str) -> bool:
         """Whether logging in to the node depends on the user's SSH agent.

@@ -6,6 +6,7 @@ import asyncio
 import re
 import shutil
 import signal
+import subprocess
 import time
 import uuid
 
@@ -284,19 +285,25 @@ def test_provision_of_a_member_that_is_off_is_refused(rack, node, seen):
 
 
 def test_voter_that_was_never_seen_may_be_installed_and_the_plan_says_that_it_is_listed(rack):
+    rack.rack.rack.provisioning.known_hosts.write_text("")
     rack.do(switch_off(rack.rack.rack.machines["node03"]))
     (plan,) = started(rack).plan(ProvisionOrder(), "node03").nodes
     assert "it seems to be installed" in plan.summary.lost[0]
 
 
-def test_plan_warns_of_a_machine_that_is_off_and_that_only_ssh_still_knows():
+@pytest.mark.needs("ssh-keygen")
+def test_machine_that_is_off_and_that_only_ssh_still_knows_is_not_provisioned():
     """So a node that was found running looks to an engine whose state is lost."""
     with quick_site(nodes=3, on=2, voters=1, speed=20.0) as rack:
         for node in ("node01", "node02"):
             rack.do(switch_off(rack.rack.rack.machines[node]))
         found, bare = started(rack).plan(ProvisionOrder(), "node02", "node03").nodes
-    assert "ssh knows a host key" in found.summary.lost[0]
-    assert not bare.summary.lost
+        assert "ssh knows a host key" in found.skipped
+        assert (bare.skipped, bare.summary.lost) == ("", ())
+        (replaced,) = started(rack).plan(ReplaceOrder(), "node02").nodes
+        assert "ssh knows a host key" in replaced.summary.lost[0]
+        subprocess.run(found.skipped.split("`")[1], shell=True, check=True, capture_output=True)
+        assert not started(rack).plan(ProvisionOrder(), "node02").nodes[0].skipped
 
 
 def test_all_voters_of_a_lost_cluster_are_installed_again_only_with_the_override(rack):

@@ -267,11 +267,13 @@ def test_nothing_but_a_confirmed_and_unchanged_plan_starts_the_installer() -> No
         for order in (BootOrder(), InstallOrder(), ProvisionOrder(image="http://192.0.2.1/a.iso")):
             assert "installs from an answer file" in lab.operator.plan(order, NODE).nodes[0].skipped
         plan = lab.operator.plan(ProvisionOrder(), NODE)
-        lab.template.write_text(preseed(disk=""))
+        lab.template.write_text(preseed(disk=f"{DISK}# edited\n"))
         changed = lab.operator.ask(start_request(plan))
         assert isinstance(changed, wire.PlanChanged)
         assert "an answer file has changed" in repr(changed)
-        assert "the installer may wipe ANY disk" in repr(changed)
+        lab.template.write_text(preseed(disk=""))
+        (node,) = lab.operator.plan(ProvisionOrder(), NODE).nodes
+        assert (node.error, "`chooses_disks: true`" in node.skipped) == ("answers-unusable", True)
         lab.template.write_text(preseed(disk="{{ dsik }}\n"))
         (node,) = lab.operator.plan(ProvisionOrder(), NODE).nodes
         assert (node.error, node.skipped) == (
@@ -288,7 +290,7 @@ def test_nothing_but_a_confirmed_and_unchanged_plan_starts_the_installer() -> No
 
 
 def test_a_dialog_holds_the_node_across_a_killed_engine_until_it_is_answered_on_the_console() -> None:
-    with started(preseed(disk="")) as lab:
+    with started(preseed(disk=""), install=f"chooses_disks: true, {INSTALL}") as lab:
         number = lab.operator.start(ProvisionOrder(), NODE)
         assert 'is waiting for input at "[!!] Partition disks"' in lab.held(number)
         time.sleep(15)  # the clock in its status line moves
@@ -301,7 +303,7 @@ def test_a_dialog_holds_the_node_across_a_killed_engine_until_it_is_answered_on_
 
 
 def test_a_cancel_withdraws_the_answers_and_a_retry_installs() -> None:
-    with started(preseed(disk="")) as lab:
+    with started(preseed(disk=""), install=f"chooses_disks: true, {INSTALL}") as lab:
         number = lab.operator.start(ProvisionOrder(), NODE)
         lab.held(number)
         url = lab.answers_url()
@@ -315,7 +317,7 @@ def test_a_cancel_withdraws_the_answers_and_a_retry_installs() -> None:
 
 
 def test_retry_of_an_old_installation_leaves_a_node_that_is_in_service_by_now() -> None:
-    with started(preseed(disk="")) as lab:
+    with started(preseed(disk=""), install=f"chooses_disks: true, {INSTALL}") as lab:
         number = lab.operator.start(ProvisionOrder(), NODE)
         lab.held(number)
         lab.operator.ask(wire.CancelOperation(number))

@@ -13,7 +13,7 @@ from plasmatui.inventory.sections.references import local_path, read_secret
 from plasmatui.inventory.source import Source
 from plasmatui.inventory.text.tree import Mapping
 
-KEYS = ("kernel", "initrd", "args", "answers", "values", "timeout")
+KEYS = ("kernel", "initrd", "args", "answers", "values", "timeout", "chooses_disks")
 _REQUIRED_KEYS = ("kernel", "initrd", "args", "answers")
 
 PLACEHOLDERS = (
@@ -48,6 +48,7 @@ def read_installer(profile: Section, source: Source) -> Installer | None:
         answers=tuple(local_path(path, source.directory) for path in answers.values()),
         values=_read_placeholder_values(source.section(section, "values"), source),
         timeout=section.get("timeout", fields.as_text(values.seconds(60, 86400)), Installer.timeout),
+        chooses_disks=section.get("chooses_disks", fields.boolean, default=False),
     )
 
 

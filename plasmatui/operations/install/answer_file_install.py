@@ -144,10 +144,10 @@ async def with_answer_file_notes(plan: NodePlan, site: SiteAccess) -> NodePlan:
         "its installer will wipe the disks in its answer file as soon as it starts. plasmatui cannot check the disks "
         "first"
     )
-    if answers.unmentioned_disks:
-        note = (
-            f"its answer file does not name {', '.join(answers.unmentioned_disks)}, so the installer may wipe ANY disk"
-        )
+    if answers.may_wipe_any_disk:
+        note = "its answer file chooses the disks, so the installer may wipe ANY disk"
+    elif answers.unmentioned_disks:
+        note += f". The file does not name {', '.join(answers.unmentioned_disks)}"
     return msgspec.structs.replace(plan, notes=(*plan.notes, note))
 
 
@@ -223,6 +223,12 @@ async def _fill_and_check_answers(
             raise AnswersError(f"{missing[0]} is missing. Copy the installer's kernel and initrd below pxe.assets")
         if open_installer_offers(inventory) is None:
             raise AnswersError("answer files need the boot service. Run `plasmatui serve` on this host, as this user")
+        if answers.may_wipe_any_disk and not installer.chooses_disks:
+            raise AnswersError(
+                "its answer file may wipe ANY disk, and not only the node's `disks`. Limit it to {{ disk }}, in a "
+                "kickstart by `ignoredisk --only-use={{ disk }}`. If it is meant to choose the disks, set "
+                f"`chooses_disks: true` in profiles.{inventory.nodes[node].profile}.install"
+            )
         return answers
 
     try:

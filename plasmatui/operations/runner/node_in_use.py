@@ -54,7 +54,8 @@ class NodeUsageSnapshot:
         work: its VMs, pods and jobs. is_workload_count_known: a workload reports a count, so an empty `work` means
             idle.
         any_group_answers: at least one raft group of the cluster has just answered.
-        is_known_host: ssh has a host key for it, although this engine has not seen a system on it.
+        host_key_removal: the command that makes ssh forget its host key, if ssh has one although this engine has not
+            seen a system on it.
     """
 
     services: tuple[str, ...] = ()
@@ -63,7 +64,7 @@ class NodeUsageSnapshot:
     work: tuple[Work, ...] = ()
     is_workload_count_known: bool = False
     any_group_answers: bool = False
-    is_known_host: bool = False
+    host_key_removal: str = ""
 
     @property
     def descriptions(self) -> tuple[str, ...]:
@@ -101,7 +102,7 @@ async def read_node_usage(nodes: Collection[str], site: SiteAccess) -> dict[str,
     services = {node: () if _is_off(node, site) else _last_answering_services(node, site) for node in nodes}
     members: list[tuple[str, str, bool]] = []
     groups_answer = False
-    known_hosts: set[str] = set()
+    removals: dict[str, str] = {}
     record_systems_with_host_keys(nodes, site)
 
     async def ask(node: str) -> None:
@@ -121,8 +122,10 @@ async def read_node_usage(nodes: Collection[str], site: SiteAccess) -> dict[str,
         from plasmatui.remote.target import TargetRole
 
         with contextlib.suppress(CommandError):  # without an address, it was never reached
-            if site.hosts().knows_host_key(await site.hosts().resolve_target(node, TargetRole.SYSTEM)):
-                known_hosts.add(node)
+            target = await site.hosts().resolve_target(node, TargetRole.SYSTEM)
+            # Somebody may have logged in to its installer by hand.
+            installer_keys = site.boots.host_key_fingerprints(node) if site.state(node).runs_installer else ()
+            removals[node] = site.hosts().known_key_removal_command(target, installer_keys)
 
     asked = [ask(node) for node in nodes if _has_services(node, site) and not _is_off(node, site)]
     # Only this is left of a node that was found running, once the engine's state is lost.
@@ -139,7 +142,7 @@ async def read_node_usage(nodes: Collection[str], site: SiteAccess) -> dict[str,
             report_skipped_check(node, "whether the node is in use now", f"no answer within {USAGE_QUERY_TIMEOUT:g} s")
     uses = {node: _build_node_usage(node, services[node], members, site) for node in nodes}
     return {
-        node: replace(use, any_group_answers=groups_answer, is_known_host=node in known_hosts)
+        node: replace(use, any_group_answers=groups_answer, host_key_removal=removals.get(node, ""))
         for node, use in uses.items()
     }
 
@@ -183,7 +186,7 @@ def last_known_usage(node: str, site: SiteAccess, usage: NodeUsageSnapshot | Non
         )
     members = [(group, node, group in usage.voter_of) for group in usage.member_of]
     use = _build_node_usage(node, usage.services, members, site)
-    return replace(use, any_group_answers=usage.any_group_answers, is_known_host=usage.is_known_host)
+    return replace(use, any_group_answers=usage.any_group_answers, host_key_removal=usage.host_key_removal)
 
 
 def why_in_use(node: str, usage: NodeUsageSnapshot, site: SiteAccess, *, takes_over: bool = False) -> str:
@@ -211,6 +214,8 @@ def why_in_use(node: str, usage: NodeUsageSnapshot, site: SiteAccess, *, takes_o
         return f"member of {', '.join(usage.member_of)}"
     if not _can_read_host_keys(node, site):
         return "it may have an installed system: the file of host keys cannot be read"
+    if usage.host_key_removal:
+        return f"ssh knows a host key for it; if that is outdated, run `{usage.host_key_removal}`"
     return ""
 
 
@@ -316,7 +321,7 @@ def summarize_node(plan: NodePlan, usage: NodeUsageSnapshot, site: SiteAccess, a
         losses.append(Loss(LossKind.SYSTEM))
     elif plan.disks and usage.member_of:
         losses.append(Loss(LossKind.POSSIBLE_SYSTEM, groups=usage.member_of))
-    elif plan.disks and usage.is_known_host:
+    elif plan.disks and usage.host_key_removal:
         losses.append(Loss(LossKind.KNOWN_HOST))
     machine, agreement = site.identities.describe_machine(plan.node)
     return Summary(

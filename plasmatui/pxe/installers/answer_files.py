@@ -44,6 +44,8 @@ _DEBIAN_INSTALLER_RE: Final = re.compile(r"(?:^| )(?:auto=true|auto-install/|pre
 _NIC_ARGUMENT_RE: Final = re.compile(
     r"(?:^| )(?:BOOTIF=|(?:rd\.bootif|bond|team|vlan|bootdev|ksdevice)=|ip=\S*:|(?:netcfg/choose_)?interface=(?!auto))"
 )
+_COMMENT_LINE_RE: Final = re.compile(r"(?m)^[ \t]*#.*")
+_UNLIMITED_CLEARPART_RE: Final = re.compile(r"(?m)^[ \t]*clearpart\b(?!.*--drives).*--(?:all|linux)\b")
 _PLACEHOLDER_RE: Final = re.compile(r"(?<!\$)\{(\w+)\}")  # ${uuid} is iPXE's
 _INVENTORY_KEY_BY_PLACEHOLDER: Final = {"domain": "cluster.domain", "disk": "disks", "ssh_key": "ssh.key"}
 
@@ -59,11 +61,13 @@ class InstallerAnswers:
     Attributes:
         script: for iPXE. files: by name; they may contain secrets.
         unmentioned_disks: the node's disks that neither a file nor an argument names.
+        may_wipe_any_disk: they name none of the node's disks, or clear all disks anyway.
     """
 
     script: str
     files: dict[str, str] = field(repr=False)
     unmentioned_disks: tuple[str, ...]
+    may_wipe_any_disk: bool
 
 
 def render_answers(
@@ -99,8 +103,20 @@ def render_answers(
     texts = (arguments, *files.values())
     if not any(public_values["report"] in text for text in texts):
         raise AnswersError(f"{installer.answers[0]}: nothing posts to {{{{ report }}}}, so its end could not be seen")
-    unnamed = tuple(disk for disk in inventory.nodes[node].disks if not any(disk in text for text in texts))
-    return InstallerAnswers(_render_ipxe_script(installer, public_values["server"], arguments), files, unnamed)
+    settings, disks = _COMMENT_LINE_RE.sub("", "\n".join(texts)), inventory.nodes[node].disks
+    unnamed = tuple(disk for disk in disks if not _names_disk(settings, disk))
+    script = _render_ipxe_script(installer, public_values["server"], arguments)
+    return InstallerAnswers(script, files, unnamed, may_wipe_any_disk=unnamed == disks or _clears_all_disks(settings))
+
+
+def _names_disk(settings: str, disk: str) -> bool:
+    """Whether the text has the disk's name. Kickstart also takes it without /dev/."""
+    return re.search(rf"(?<![\w-]){re.escape(disk.removeprefix('/dev/'))}(?![A-Za-z])", settings) is not None
+
+
+def _clears_all_disks(settings: str) -> bool:
+    """Whether a kickstart's `clearpart` is limited neither by an option nor by `ignoredisk`."""
+    return _UNLIMITED_CLEARPART_RE.search(settings) is not None and "ignoredisk" not in settings
 
 
 def installer_digest(installer: Installer) -> str:

@@ -154,6 +154,25 @@ def test_the_script_has_all_files_and_leaves_ipxe_its_settings(tmp_path: Path) -
 
 
 @pytest.mark.parametrize(
+    ("template", "arguments", "may_wipe_any_disk"),
+    [
+        ("clearpart --all", "", True),
+        ("# installs on {{ disk }}\nautopart", "", True),
+        ("part / --ondisk=/dev/disk/by-id/another", "", True),
+        ("bootloader --boot-drive={{ disk }}\nclearpart --all --initlabel", "", True),
+        ("ignoredisk --only-use={{ disk }}\nclearpart --all", "", False),
+        ("clearpart --all --drives=disk/by-id/a", "", False),
+        ("{}", "coreos.inst.install_dev={disk}", False),
+    ],
+)
+def test_answers_are_limited_to_the_disks_that_they_name(
+    tmp_path: Path, template: str, arguments: str, *, may_wipe_any_disk: bool
+) -> None:
+    inventory = load(written(tmp_path, template, args=f"url={{answers}} {arguments}".strip()))
+    assert render_answers(inventory, "node01", "T", str, is_dry_run=True).may_wipe_any_disk is may_wipe_any_disk
+
+
+@pytest.mark.parametrize(
     ("args", "message"),
     [
         ("quiet", "neither {answers} nor"),
