@@ -387,7 +387,7 @@ def unknown_hosts(keys) -> Hosts:
     def system(node):
         raise CommandError("ssh-refused", f"{node}: no host key is known")
 
-    known = {"resolve_target": lambda *_: asyncio.sleep(0), "knows_host_key": lambda _: False}
+    known = {"resolve_target": lambda *_: asyncio.sleep(0), "known_key_removal_command": lambda *_: ""}
     return cast(Hosts, SimpleNamespace(host_key_file=keys, system=system, **known))
 
 
