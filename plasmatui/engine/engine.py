@@ -270,7 +270,7 @@ class Engine:
             self._tasks.spawn,
         )
         self._notes_and_locks.operations_on_nodes = self._runner.operations_on
-        self._incompatible_operations = IncompatibleOperations(self._store, journal, locks, guard, self._runner.wake)
+        self._incompatible_operations = IncompatibleOperations(self._store, journal, locks, site, self._runner.wake)
         self._lifecycles = LifecycleTracker(self._store, self._coordinator.describe_other_holder, self._memory)
         self._boot_watch.boots.adopted_at = self._lifecycles.adopted_at
         self._installed_systems = InstalledSystems(

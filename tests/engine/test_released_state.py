@@ -19,6 +19,8 @@ from plasmatui.model import wire
 from plasmatui.model.node_entry import Node
 from plasmatui.model.words import OperationState, Stage, StepResult
 from plasmatui.nix.job import Job
+from plasmatui.operations.runner.inserted_iso import InsertedIso
+from plasmatui.operations.runner.journal_keys import VIRTUAL_CD_KEY_PREFIX
 from plasmatui.paths import EnginePaths, engine_paths
 from tests.engine.conftest import Running, Start
 from tests.support.replay import replay_all
@@ -107,6 +109,15 @@ async def test_the_unfinished_operation_is_held_with_all_that_was_done(start: St
         assert "ops cancel 6" in record.held
         results = {step.id: step.result for step in record.nodes[0].steps}
         assert (results["disko"], results["install"], len(results)) == (StepResult.DONE, StepResult.UNCERTAIN, 16)
+
+
+async def test_its_cancel_ejects_the_iso_that_it_has_left(start: Start, released: Path) -> None:
+    running = await engine(start, released)
+    running.engine._memory.put(VIRTUAL_CD_KEY_PREFIX + "node05", msgspec.json.encode(InsertedIso(owner="6", url="u")))
+    async with await running.client() as client:
+        await client.ask(wire.CancelOperation(6))
+        lines = (await client.ask(wire.ListAudit(10))).lines
+    assert [line.node for line in lines if line.text == "eject the virtual CD"] == ["node05"]
 
 
 async def test_recordings_are_what_they_were(start: Start, released: Path) -> None:

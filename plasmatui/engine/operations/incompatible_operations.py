@@ -5,13 +5,16 @@ They are shown, and left unchanged.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.event import OperationTouched
 from plasmatui.model.operation import OperationRecord, Origin
-from plasmatui.operations.runner.interfaces import Guard, NodeLocks
+from plasmatui.operations.runner.inserted_iso import eject_leftover_iso
+from plasmatui.operations.runner.interfaces import NodeLocks
+from plasmatui.operations.runner.site_access import SiteAccess
 
 
 class IncompatibleOperations:
@@ -25,12 +28,12 @@ class IncompatibleOperations:
     """
 
     def __init__(
-        self, store: Store, journal: SqliteJournal, locks: NodeLocks, guard: Guard, on_released: Callable[[], None]
+        self, store: Store, journal: SqliteJournal, locks: NodeLocks, site: SiteAccess, on_released: Callable[[], None]
     ) -> None:
         self._store = store
         self._journal = journal
         self._locks = locks
-        self._guard = guard
+        self._site = site
         self._on_released = on_released
         self._records: dict[int, OperationRecord] = {}
 
@@ -52,14 +55,22 @@ class IncompatibleOperations:
         self._locks.acquire([node.node for node in unended], record.number)
         for node in unended:
             if node.steps:
-                self._guard.resume_as_lost(node.node, record.number)
+                self._site.guard.resume_as_lost(node.node, record.number)
         self._store.update_operation(record)
+        cli, number = f"{record.cli} (operation {record.number})", record.number
+        self._store.audit(record.by, "", cli, f"held: {record.unknown}", origin=record.origin, operation=number)
         text = f"operation {record.number} is held: this version cannot continue what plasmatui {record.program} began"
         self._store.set_notice(_notice_key(record.number), f"{text}; see plasmatui ops show {record.number}")
 
     async def cancel(self, number: int, by: str, origin: Origin) -> OperationRecord:
-        """Cancel a held operation and unlock its nodes, without changing anything on the machines."""
+        """Cancel a held operation and unlock its nodes. Only its ISOs and offers of an installer are taken back."""
         held = self._records.pop(number)
+        begun = [node.node for node in held.nodes if node.steps and not node.state.ended]
+        for node, problem in zip(
+            begun, await asyncio.gather(*(self._take_back(each, held) for each in begun)), strict=True
+        ):
+            if problem:
+                self._store.publish_note(problem, node)
         text = f"cancelled by {by}. The changes that plasmatui {held.program} had made were not undone"
         record = await self._journal.cancel_foreign_operation(number, text)
         self._store.update_operation(record)
@@ -67,11 +78,18 @@ class IncompatibleOperations:
         self._store.audit(by, "", f"cancel operation {number}", "done", origin=origin, operation=number)
         for before, node in zip(held.nodes, record.nodes, strict=False):
             if not before.state.ended:
-                self._guard.release_node(node.node, number)
+                self._site.guard.release_node(node.node, number)
                 self._locks.release(node.node, number)
                 self._store.apply_event(node.node, f"operation {number}", OperationTouched(number, node))
         self._on_released()
         return record
+
+    async def _take_back(self, node: str, record: OperationRecord) -> str:
+        """Keep the node from booting the operation's installer later. Return what has failed, or ""."""
+        from plasmatui.operations.runner.installer_offer_cleanup import withdraw_boot_offer
+
+        offer = withdraw_boot_offer(self._site.inventory(), node, record.mark)
+        return "; ".join(filter(None, (offer, await eject_leftover_iso(self._site, node, record))))
 
 
 def _notice_key(number: int) -> str:
