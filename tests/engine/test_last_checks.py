@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -113,3 +114,19 @@ async def test_a_lock_keeps_out_a_node_that_an_earlier_version_had_only_prepared
     rig.runner.resume(record, 5.0)
     assert [node.error for node in (await rig.ended()).nodes] == ["locked", ""]
     assert list(rig.world.done) == ["n2"]
+
+
+@pytest.mark.parametrize(("change", "state"), [("", DONE), ("it runs another system", FAILED)])
+async def test_an_operation_is_done_only_if_its_promise_still_holds(monkeypatch, change, state) -> None:
+    steps = (Step("switch", "switch", "switch", 30.0, effect=Effect.HARMLESS, leaves=Fact.NEW_SYSTEM),)
+
+    async def act(work, _) -> None:
+        await work.run_change_step("switch", AsyncMock(), why_undone=AsyncMock(return_value=change))
+        work.pauses.add()
+
+    kind = OperationKind(act, lambda *_: steps, lambda _: 3, needs_bmc=False, promises=(Fact.NEW_SYSTEM,), verb="wipe")
+    monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, type(ORDER), kind)
+    rig = Rig(World())
+    rig.runner.start(ORDER, ("n1",), "anna")
+    assert (await rig.ended()).nodes[0].state is state
+    await rig.runner.close(0.1)

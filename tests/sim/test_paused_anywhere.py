@@ -123,6 +123,7 @@ def test_recover_spares_a_node_that_was_repaired_meanwhile(private_directories):
     assert (outcome.record.state, "reboot" in [step.id for step in outcome.steps]) == (OperationState.DONE, False)
 
 
-def test_console_lines_from_a_suspension_are_not_taken_for_the_next_boot(private_directories):
-    outcome = played(private_directories, "reprovision", "leave-chainfire", Pause.SUSPENSION, Change.NOTHING)
+@pytest.mark.parametrize(("step", "pause"), [("leave-chainfire", Pause.SUSPENSION), ("power-up", Pause.KILL_BEFORE)])
+def test_output_of_the_old_system_is_not_taken_for_the_next_boot(private_directories, step, pause):
+    outcome = played(private_directories, "reprovision", step, pause, Change.NOTHING)
     assert outcome.record.state is OperationState.DONE

@@ -267,9 +267,11 @@ class Scene:
         engines, pause = self.engines, self.case.pause
         with contextlib.ExitStack() as stack:
             if pause is Pause.SUSPENSION:
-                suspension = asyncio.create_task(engines.stand_still(40))
+                # In the longer time, which a change needs, a node's own timer rolls an update back.
+                is_brief = self.case.change in HARMLESS and self.case.operation in ("update", "rollback")
+                suspension = asyncio.create_task(engines.stand_still(2 if is_brief else 40))
                 stack.callback(suspension.cancel)
-            await asyncio.sleep(10)
+            await asyncio.sleep(1 if pause is Pause.SUSPENSION else 10)
             # A node that is past its point of no return is not held at once.
             while pause is Pause.HOLD and not (NODE in self._held_nodes() or engines.record(self._number).state.ended):
                 if (row := engines.record(self._number).nodes[0]).question:

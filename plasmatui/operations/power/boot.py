@@ -281,7 +281,9 @@ async def _power_up_by_bmc(work: NodeWork, boot_device: BootDevice, *, is_resume
         else:
             await cycle_or_power_on(work, before)
 
-    await work.run_change_step("power-up", send_power_command, took_effect=lambda: _did_power_up_take_effect(work))
+    await work.run_change_step(
+        "power-up", send_power_command, took_effect=partial(_did_power_up_take_effect, work, boot_device.device)
+    )
     timeout = work.timeout_of("wait-on")
     if not await wait_for_power_on(work, has_booted=lambda: _boot_after_power_up(work) is not None):
         raise NodeFailedError(
@@ -344,13 +346,16 @@ def _boot_after_power_up(work: NodeWork) -> BootTimeline | None:
     return boot_started_by(work, "power-up")
 
 
-async def _did_power_up_take_effect(work: NodeWork) -> bool | None:
+async def _did_power_up_take_effect(work: NodeWork, device: Device) -> bool | None:
     """Return whether an interrupted power command took effect, or None if that is unknown.
 
-    It did if a boot began after it. It did not if the machine is off, or its one-time boot override is still set.
+    It did if a boot began after it. It did not if the machine is off, or its one-time boot override is still set. The
+    output of a running system shows no boot from another device: that system may never have stopped.
     """
+    weak_signs = {Stage.OVERRIDE_SET, Stage.FIRST_BOOT}
     async for _ in PollLoop(0.5, FIRST_SIGN_OF_BOOT_TIMEOUT):
-        if _boot_after_power_up(work) is not None:
+        boot = _boot_after_power_up(work)
+        if boot is not None and (device is Device.DISK or any(span.stage not in weak_signs for span in boot.stages)):
             return True
     controller = work.controller()
     if await controller.power() is Power.OFF:
