@@ -66,11 +66,7 @@ class IncompatibleOperations:
         """Cancel a held operation and unlock its nodes. Only its ISOs and offers of an installer are taken back."""
         held = self._records.pop(number)
         begun = [node.node for node in held.nodes if node.steps and not node.state.ended]
-        for node, problem in zip(
-            begun, await asyncio.gather(*(self._take_back(each, held) for each in begun)), strict=True
-        ):
-            if problem:
-                self._store.publish_note(problem, node)
+        await asyncio.gather(*(self._take_back(name, held) for name in begun))
         text = f"cancelled by {by}. The changes that plasmatui {held.program} had made were not undone"
         record = await self._journal.cancel_foreign_operation(number, text)
         self._store.update_operation(record)
@@ -84,12 +80,13 @@ class IncompatibleOperations:
         self._on_released()
         return record
 
-    async def _take_back(self, node: str, record: OperationRecord) -> str:
-        """Keep the node from booting the operation's installer later. Return what has failed, or ""."""
+    async def _take_back(self, node: str, record: OperationRecord) -> None:
+        """Keep the node from booting the operation's installer later."""
         from plasmatui.operations.runner.installer_offer_cleanup import withdraw_boot_offer
 
         offer = withdraw_boot_offer(self._site.inventory(), node, record.mark)
-        return "; ".join(filter(None, (offer, await eject_leftover_iso(self._site, node, record))))
+        for problem in filter(None, (offer, await eject_leftover_iso(self._site, node, record))):
+            self._store.publish_note(problem, node)
 
 
 def _notice_key(number: int) -> str:
