@@ -12,12 +12,12 @@ from plasmatui.importing import values
 from plasmatui.importing.files import SourceFile
 from plasmatui.importing.machine import ImportNotes, ListedBmc, ListedMachine
 
-_LITERAL: Final = r'"(?>\\"|[^"])*"|\\.'
-_COMMENT: Final = r"(?<![^\s;{])\#[^\n]*"
+_LITERAL: Final = r'"(?:\\"|\\(?!")|[^"\\])*"|\\.'
+_COMMENT: Final = r"(?<![^\s;{])\#[^\n]*(?![^\n])"
 """A `#` within a word belongs to it, as in a password."""
-_BLOCK_RE: Final = re.compile(
-    rf"(?m)(?:^|(?<=[;}}]))[ \t]*(console|default)\s+([\w.*-]+)\s*\{{((?>{_COMMENT}|{_LITERAL}|[^{{}}])*)\}}"
-)
+_BLOCK_PART: Final = rf"{_COMMENT}|{_LITERAL}|(?!{_COMMENT}|{_LITERAL})[^{{}}]"
+"""Only one alternative fits at any place, so a block without its end costs no backtracking."""
+_BLOCK_RE: Final = re.compile(rf"(?m)(?:^|(?<=[;}}]))[ \t]*(console|default)\s+([\w.*-]+)\s*\{{((?:{_BLOCK_PART})*)\}}")
 _SETTING_RE: Final = re.compile(rf"{_COMMENT}|(\w++)\s++((?:{_LITERAL}|[^;])*);?")
 _SUBSTITUTION_RE: Final = re.compile(r"(\S)=([chrpP])([0-9]{0,2})[sd]")
 _SETTING_BY_SUBSTITUTION_TYPE: Final = {"h": "host", "r": "replstring", "p": "port"}
