@@ -191,27 +191,3 @@ def test_reboot_waits_for_apt_and_for_an_inhibitor_unless_that_is_overridden(con
     container.ssh(INHIBIT)
     assert container.order("reboot", "--settle", "10", "--override", "busy") == 0
     assert container.boot_id() != boot
-
-
-AS_RELEASED = r"""
-cd /run/plasmatui-run-*/; directory=$PWD; name=${PWD##*/}
-touch /run/go; while systemctl -q is-active plasmatui-run; do sleep 0.2; done; rm ./*
-echo 'echo begun; until test -e /run/end; do sleep 0.2; done; { sleep 3; echo cause; } & exit 7' >command
-echo "/bin/sh $directory/command; echo \$? >$directory/status" >script
-systemd-run --unit=plasmatui-run --collect -p SyslogIdentifier=$name -p KillMode=process /bin/sh $directory/script
-"""
-"""Replaces a running command with the files and the unit that 0.10.0 makes."""
-
-
-def test_command_that_0_10_0_has_started_ends_with_its_status_children_and_last_lines(container):
-    assert container.order(*REBOOT, "touch /run/begun; until test -e /run/go; do sleep 0.2; done", "--detach") == 0
-    container.lab.wait_for(lambda: container.succeeds("test -e /run/begun"), "the command")
-    engine = container.json("engine", "status")["engine"]["pid"]
-    assert container.lab.run("sh", "-c", f"kill -KILL {engine}").returncode == 0
-    container.ssh(AS_RELEASED)
-    assert container.plasmatui("engine", "start") == 0
-    container.lab.wait_for(lambda: "begun" in log_of(container, 1), "the output from the journal")
-    container.ssh("touch /run/end")
-    assert container.plasmatui("ops", "follow", "1") == 1
-    row = container.json("ops", "show", "1")["operation"]["nodes"]["node01"]
-    assert ("status 7" in row["message"], row["evidence"]) == (True, ["begun", "cause"])

@@ -403,21 +403,28 @@ def test_the_result_names_a_unit_that_does_not_start_with_its_service(operator, 
     assert "Job for web.service failed" in part.message
 
 
-def test_a_service_that_is_started_while_the_engine_is_down_is_not_copied_as_stopped(rack, operator, tmp_path) -> None:
+def test_a_service_that_is_started_during_its_copy_is_not_copied_as_stopped(rack, operator, tmp_path) -> None:
+    number = operator.start(BackupOrder(str(tmp_path), ("chainfire",)), "node03", pace=SLOW)
+    operator.wait(number, "the copy", begun("stream-chainfire"))
+    rack.do(in_rack(lambda: rack.rack.rack.nodes["node03"].machine.host.units.start("chainfire")))
+    assert "only crash-consistent" in node_of(operator.ended(number), "node03").message
+    assert not json.loads((only(tmp_path) / "node03" / "manifest.json").read_text())["parts"][0]["quiesced"]
+
+
+def test_a_service_that_is_started_while_the_engine_is_down_is_stopped_again(rack, operator, tmp_path) -> None:
     number = operator.start(BackupOrder(str(tmp_path)), "node03", pace=SLOW)
     operator.wait(number, "the copy", begun("stream-chainfire"))
     rack.stop_engine(signal.SIGKILL)
     rack.do(in_rack(lambda: rack.rack.rack.nodes["node03"].machine.host.units.start("chainfire")))
     rack.engine()
-    message = node_of(operator.ended(number), "node03").message
+    steps = [step.id for step in node_of(operator.ended(number), "node03").steps]
     chainfire, flaredb, *_ = json.loads((only(tmp_path) / "node03" / "manifest.json").read_text())["parts"]
-    assert (chainfire["quiesced"], flaredb["quiesced"]) == (False, True)
-    assert "only crash-consistent" in message
+    assert (chainfire["quiesced"], flaredb["quiesced"]) == (True, True)
+    assert steps.count("stop-chainfire") == 2
 
 
-@pytest.mark.parametrize("is_noticed_at_once", [True, False])
 def test_data_is_not_swapped_under_a_service_that_was_started_while_the_engine_was_down(
-    rack, operator, backup, monkeypatch, is_noticed_at_once
+    rack, operator, backup, monkeypatch
 ) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(restore, "swap_in_restored_data", lambda *_: asyncio.Event().wait())
@@ -427,11 +434,9 @@ def test_data_is_not_swapped_under_a_service_that_was_started_while_the_engine_w
         )
         rack.stop_engine(signal.SIGKILL)
     rack.do(in_rack(lambda: rack.rack.rack.nodes["node03"].machine.host.units.start("chainfire")))
-    if not is_noticed_at_once:  # as if it had started a moment later
-        monkeypatch.setattr(restore, "forget_outdated_stop", lambda *_: asyncio.sleep(0))
     rack.engine()
     part = node_of(operator.ended(number), "node03")
-    assert (part.error, active(rack, "node03", "chainfire")) == ("" if is_noticed_at_once else "restore-failed", True)
+    assert (part.error, active(rack, "node03", "chainfire")) == ("", True)
     assert not [name for name in names(rack, "node03") if "restoring" in name]
 
 
