@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from plasmatui.journal.locks import InMemoryNodeLocks
+from plasmatui.model.command import CommandError
 from plasmatui.model.identity import Contradiction
 from plasmatui.model.operation import Basis, NodeRecord, OperationRecord, Pace
 from plasmatui.model.step import Effect, Fact, Step, StepRecord
@@ -129,4 +130,15 @@ async def test_an_operation_is_done_only_if_its_promise_still_holds(monkeypatch,
     rig = Rig(World())
     rig.runner.start(ORDER, ("n1",), "anna")
     assert (await rig.ended()).nodes[0].state is state
+    await rig.runner.close(0.1)
+
+
+async def test_a_missing_program_between_two_steps_is_no_failure_of_the_engine(monkeypatch) -> None:
+    act = AsyncMock(side_effect=CommandError("program-missing", "nixos-anywhere is not installed"))
+    kind = OperationKind(act, lambda *_: STEPS, lambda _: 3, needs_bmc=False, promises=(), verb="wipe")
+    monkeypatch.setitem(kind_registry.KINDS_BY_ORDER_TYPE, type(ORDER), kind)
+    rig = Rig(World())
+    rig.runner.start(ORDER, ("n1",), "anna")
+    (row,) = (await rig.ended()).nodes
+    assert (row.error, row.message) == ("program-missing", "nixos-anywhere is not installed")
     await rig.runner.close(0.1)

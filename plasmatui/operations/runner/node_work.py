@@ -713,14 +713,15 @@ class NodeWork:
                 await run_node(self)
                 self._carry_over_earlier_steps(self._steps)
                 await self.require_promises()
-        except NodeFailedError as error:
-            evidence = tuple(clean_line(line, 300) for line in error.evidence)
+        except (CommandError, NodeFailedError) as caught:
+            failure = error_from_command(caught) if isinstance(caught, CommandError) else caught
+            evidence = tuple(clean_line(line, 300) for line in failure.evidence)
             self._end_as_failed(
-                error=error.id,
-                message=f"{error.message.removesuffix('.')}. {scope.warning}" if scope.warning else error.message,
+                error=failure.id,
+                message=f"{failure.message.removesuffix('.')}. {scope.warning}" if scope.warning else failure.message,
                 evidence=evidence,
-                remedy=error.remedy,
-                machine_fault=self.machine_faults.get(error.id, ""),
+                remedy=failure.remedy,
+                machine_fault=self.machine_faults.get(failure.id, ""),
             )
         except OtherMachineError as error:
             self._end_as_failed(
