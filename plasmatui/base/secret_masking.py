@@ -219,7 +219,7 @@ def _masking_pattern(form: str) -> str:
         return re.escape(form)
     if len(form) < _MIN_UNMISTAKABLE_CHARS or form in _registry.exempt_names:
         return _whole_word_pattern(form)
-    if form.isdigit():  # not inside a longer number
+    if form.isdecimal():  # not inside a longer number
         return rf"(?:(?<!\d)|{_WORD_START_PATTERN}){form}(?!\d)"
     return form
 

@@ -97,7 +97,7 @@ async def test_node_that_has_answered_since_another_fell_silent_is_alone(site):
     [
         {"power": OFF},
         {"stage": STOPPED},
-        {"stage": IN_INSTALLER},
+        {"stage": lambda: replace(IN_INSTALLER, since=time.time() + 1)},
         {"stage": booting},
         {"expected": Expected.DISRUPTED},
         {"lifecycle": Lifecycle.ENROLLED, "holds_system": False},

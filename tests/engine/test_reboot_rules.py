@@ -130,6 +130,7 @@ def test_plan_has_the_question_where_it_is_asked(monkeypatch, order, expected):
         rolling_reboot,
         wait_turn_step=Mock(),
         health_gate_step=Mock(),
+        excused_checks_steps=(),
         leave_service_steps=(),
         return_to_service_steps=(),
     )

@@ -70,7 +70,7 @@ def test_nothing_is_left_to_do_if_flake_and_image_have_the_new_key(tmp_path, mon
     (tmp_path / "authorized_keys").write_text(f"{key}\n")
     monkeypatch.setattr(provisioning_key_checks, "_public_key", lambda _: key)
     monkeypatch.setattr(provisioning_key_checks, "_image_renewal_commands", lambda *_: "`plasmatui images fetch`")
-    inventory = SimpleNamespace(flake=str(tmp_path), flake_directory=tmp_path)
+    inventory = SimpleNamespace(flake=str(tmp_path), flake_directory=tmp_path, ssh=SimpleNamespace(key="id"))
     monkeypatch.setattr(provisioning_key_checks, "_image_authorized_keys", lambda *_: key)
     assert provisioning_key_checks.advice_after_rotation("n1", inventory) == ""
     monkeypatch.setattr(provisioning_key_checks, "_image_authorized_keys", lambda *_: "")
