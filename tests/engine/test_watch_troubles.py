@@ -231,6 +231,7 @@ async def test_lease_renewals_do_not_crowd_a_panic_out_of_the_journal(start: Sta
         for line in range(count):
             renewal = Signal(kind=SignalKind.DHCP_ACK, evidence=Evidence("dhcp", line, ""), node="n1", xid=str(line))
             running.engine._boot_watch.boots.feed(renewal, time.time())
+        await running.engine._boot_watch.boots._signal_ordering.drain()  # the limit counts only what was processed
     running.backend.on_console("n1", b"\r\n[ 9.000000] Kernel panic - not syncing: Fatal exception\r\n")
     await running.close()
     running = await start(1, on=("n1",))
