@@ -64,7 +64,7 @@ def walk():
 
         run(ProvisionOrder(), "node01")
         run(AddOrder(), "node02")
-        release(site, 1)
+        release(site, 1, of="25.11")
         run(UpdateOrder(soak=1), "node02")
         store = inventory.nodes["node01"].production_ip, inventory.services["chainfire"].health_port
         socket.create_connection(store, 5).close()

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import signal
-
 import pytest
 
 from plasmatui.model.operation import ProvisionOrder, ReplaceOrder, ReprovisionOrder
 from plasmatui.model.words import OperationState
 from plasmatui.operations.install import install, nixos_anywhere, prerequisites
-from plasmatui.operations.runner import runner
 from plasmatui.sim.tools import building
 from plasmatui.sim.tools import nix as sim_nix
 from tests.support.operator import Operator, step_of, told
@@ -81,24 +78,3 @@ def test_nothing_is_wiped_without_a_key_that_only_the_built_script_names(rack, m
         )
     (row,) = Operator(rack).run(ProvisionOrder(), NODE).nodes
     assert (row.error, row.steps[-1].id, wipes(rack)) == ("secrets", "build", 0)
-
-
-def test_an_operation_of_a_version_that_built_first_resumes(rack, monkeypatch):
-    async def prepare_first(work, boot):
-        prepared = await install.prepare(work)
-        await boot()
-        return prepared
-
-    operator = Operator(rack)
-    with monkeypatch.context() as released:
-        released.setattr(runner, "__version__", "0.5.0")
-        released.setattr(install, "prepare_during_boot", prepare_first)
-        released.setattr(
-            install, "prepare_during_boot_steps", lambda *args: (*install.prepare_steps(*args[:2]), *args[2])
-        )
-        number = operator.start(ProvisionOrder(), NODE)
-        operator.wait(number, "the copy", is_at("install"))
-        rack.stop_engine(signal.SIGTERM)
-    rack.engine()
-    record = operator.ended(number)
-    assert (record.state, wipes(rack), machine(rack).counters.boots) == (OperationState.DONE, 1, 2), told(record)

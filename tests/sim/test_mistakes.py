@@ -220,6 +220,8 @@ def test_bmc_whose_address_moves_during_an_operation_is_not_switched(rack):
     time.sleep(10)
     move_bmcs(rack, "node02", "node04")
     operator.ask(wire.ReleaseOperation(number))
+    operator.wait(number, "its question", lambda record: "different machine" in record.nodes[0].question)
+    operator.ask(wire.ReleaseOperation(number, "node04", "stop"))
     assert operator.ended(number).nodes[0].error == "identity-mismatch"
     assert power_orders(rack) == {}
 

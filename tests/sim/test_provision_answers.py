@@ -53,6 +53,7 @@ REPORT = "wget --post-file /target/etc/ssh/ssh_host_ed25519_key.pub {{ report }}
 DISK = "d-i partman-auto/disk string {{ disk }}\n"
 INSTALL = """install: {kernel: linux, initrd: initrd.gz, args: "url={answers} console=ttyS0", answers: preseed.cfg,
     values: {hash: {file: hash}}}"""
+CHOOSING_INSTALL = INSTALL.replace("{kernel:", "{chooses_disks: true, kernel:")
 
 
 def preseed(late: str = REPORT, disk: str = DISK) -> str:
@@ -290,7 +291,7 @@ def test_nothing_but_a_confirmed_and_unchanged_plan_starts_the_installer() -> No
 
 
 def test_a_dialog_holds_the_node_across_a_killed_engine_until_it_is_answered_on_the_console() -> None:
-    with started(preseed(disk=""), install=f"chooses_disks: true, {INSTALL}") as lab:
+    with started(preseed(disk=""), install=CHOOSING_INSTALL) as lab:
         number = lab.operator.start(ProvisionOrder(), NODE)
         assert 'is waiting for input at "[!!] Partition disks"' in lab.held(number)
         time.sleep(15)  # the clock in its status line moves
@@ -303,7 +304,7 @@ def test_a_dialog_holds_the_node_across_a_killed_engine_until_it_is_answered_on_
 
 
 def test_a_cancel_withdraws_the_answers_and_a_retry_installs() -> None:
-    with started(preseed(disk=""), install=f"chooses_disks: true, {INSTALL}") as lab:
+    with started(preseed(disk=""), install=CHOOSING_INSTALL) as lab:
         number = lab.operator.start(ProvisionOrder(), NODE)
         lab.held(number)
         url = lab.answers_url()
@@ -317,7 +318,7 @@ def test_a_cancel_withdraws_the_answers_and_a_retry_installs() -> None:
 
 
 def test_retry_of_an_old_installation_leaves_a_node_that_is_in_service_by_now() -> None:
-    with started(preseed(disk=""), install=f"chooses_disks: true, {INSTALL}") as lab:
+    with started(preseed(disk=""), install=CHOOSING_INSTALL) as lab:
         number = lab.operator.start(ProvisionOrder(), NODE)
         lab.held(number)
         lab.operator.ask(wire.CancelOperation(number))

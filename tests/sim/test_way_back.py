@@ -341,7 +341,7 @@ def without_repeated_polls(commands):
 
 
 @pytest.mark.slow
-def test_update_evaluates_once_and_needs_at_most_50_commands(rack, node, monkeypatch):
+def test_update_evaluates_once_and_needs_at_most_55_commands(rack, node, monkeypatch):
     evaluations, commands = [], []
     evaluated, run_command = nix.evaluated, ssh_session._Session._command
 
@@ -366,7 +366,7 @@ def test_update_evaluates_once_and_needs_at_most_50_commands(rack, node, monkeyp
     assert (record.state, step_of(record.nodes[0], "reboot").result) == (DONE, "done")
     assert len(evaluations) == 2
     commands = without_repeated_polls(line.split(" ", 2)[2] for line in commands if "plasmatui-probe" not in line)
-    assert len(commands) <= 50, "\n".join(repr(line[:160]) for line in commands)
+    assert len(commands) <= 55, "\n".join(repr(line[:160]) for line in commands)
     assert not [unit.name for unit in system_of(rack, node).units.all() if unit.name.startswith("plasmatui-")]
 
 

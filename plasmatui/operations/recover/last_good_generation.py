@@ -38,7 +38,7 @@ from plasmatui.operations.power.boot import (
     installer_wait_steps,
     power_up_steps,
 )
-from plasmatui.operations.power.boot_goals import REBOOTED_TO_NETWORK_ERROR, SystemSshGoal
+from plasmatui.operations.power.boot_goals import REBOOTED_TO_NETWORK_ERROR, WRONG_BOOT_ERROR, SystemSshGoal
 from plasmatui.operations.power.boot_service_control import tell_boot_service_installed
 from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.power.bootdev import READ_OVERRIDE_STEP, with_firmware_mode
@@ -519,7 +519,7 @@ async def _select_from_installer(work: NodeWork, attempt: BootAttempt) -> Genera
             CHECK_NETBOOT_STEP, lambda: _require_netboot_allowed(work, is_allowed=attempt.is_allowed)
         )
         work.save_step_value(CHECK_NETBOOT_STEP, BootAttempt(attempt.failed, is_allowed))
-        await boot_to_installer(work, _INSTALLER_BOOT_DEVICE)
+        await _boot_installer_unless_repaired(work)
         await work.run_read_step("check-installer", lambda: check_installer(work))
         work.check_identity()
     menus: list[BootMenu] = []
@@ -538,6 +538,16 @@ async def _select_from_installer(work: NodeWork, attempt: BootAttempt) -> Genera
     choice = await work.run_cached_read_step("choose-good", choose, GenerationChoice)
     await work.run_change_step("select-good", select)
     return choice
+
+
+async def _boot_installer_unless_repaired(work: NodeWork) -> None:
+    try:
+        await boot_to_installer(work, _INSTALLER_BOOT_DEVICE)
+    except NodeFailedError as error:
+        if error.id != WRONG_BOOT_ERROR or not await is_installed_system_up(work):
+            raise
+        work.correct_last_step(StepResult.SKIPPED, "its system is up again")
+        raise NotNeededError(f"{work.node}: its system is up again") from None
 
 
 def _is_rented(work: NodeWork) -> bool:
