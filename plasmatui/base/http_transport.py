@@ -185,7 +185,8 @@ class _Connection:
         async def on_event(name: str, details: Mapping[str, Any]) -> None:
             if name in _CONNECTED_EVENTS:
                 self._socket_stream, self.has_answered = details["return_value"], False
-            if self._is_closed:
+            is_clean_up = name.endswith(".failed") or "close" in name  # that may run in a task which nobody awaits
+            if self._is_closed and not is_clean_up:
                 await self.close()
                 raise httpx.CloseError("the request was cancelled")
             if callers_hook is not None:
