@@ -173,7 +173,10 @@ class SetupFiles:
             shutil.move(path, target)
         with contextlib.suppress(OSError):  # it is not there, or has other passwords
             if os.listdir(self.passwords_directory) == [".gitignore"]:
-                (self.passwords_directory / ".gitignore").unlink()
+                ignored, moved = self.passwords_directory / ".gitignore", kept / self.passwords_directory.name
+                if moved.is_dir():  # it keeps the passwords out of git there too
+                    shutil.move(ignored, moved)
+                ignored.unlink(missing_ok=True)
             self.passwords_directory.rmdir()
         self._record_file.unlink(missing_ok=True)
         return kept if created else None
