@@ -51,6 +51,8 @@ def with_wrong_password(inventory: Path) -> Path:
 
 def by_power(inventory: Path, limit: float) -> dict[str, Any]:
     """Boots the machine with separate commands, from the network and from its disk; its image powers itself off."""
+    with contextlib.redirect_stdout(sys.stderr):  # no operation offers it the installer
+        assert plasmatui(["-i", str(inventory), "serve", "pending", NODE]) == 0
     told = {
         "pxe": ask(inventory, "bootdev", "pxe", NODE, "--bios", "--yes"),
         "first": ask(inventory, "power", "on", NODE, "--yes"),
