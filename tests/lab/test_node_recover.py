@@ -71,7 +71,7 @@ def test_booted_generation_comes_back_three_updates_after_the_bad_one_and_after_
     checksum = cycle_until(vm, symptom)
     assert vm.order("recover") == 0
     assert "added as the newest generation" in vm.output
-    assert vm.lab.bmc.orders().count("boot pxe") == 1
+    assert vm.lab.console.read_bytes().count(b">>Start PXE over IPv4") == 1
     assert_is_back(vm, checksum)
     assert vm.default() == FIRST
 

@@ -52,6 +52,7 @@ from plasmatui.operations.power.serial_port import learn_serial_port
 from plasmatui.operations.runner.errors import ANSWER_STOP, STOP_CHOICE, NodeCancelledError, NodeFailedError
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import PollLoop
+from plasmatui.operations.runner.precondition import MAX_EVIDENCE_AGE
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import (
     OS_RELEASE_TIMEOUT,
@@ -263,7 +264,7 @@ async def _power_up_by_bmc(work: NodeWork, boot_device: BootDevice, *, is_resume
             work.log(note)
         if note == PERSISTENT_OVERRIDE_NOTE:
             work.add_to_message(note)
-    before = Power.UNKNOWN
+    set_at, before = time.monotonic(), Power.UNKNOWN
 
     async def read_power() -> None:
         nonlocal before
@@ -273,8 +274,15 @@ async def _power_up_by_bmc(work: NodeWork, boot_device: BootDevice, *, is_resume
     if not work.record.before:
         work.update_record(before=str(before))
 
+    async def may_be_used_up() -> bool:
+        """The checks before the command can be slow, and a machine that panics restarts by itself meanwhile."""
+        if before is Power.OFF or time.monotonic() - set_at < MAX_EVIDENCE_AGE:
+            return False
+        left = await work.controller().boot_device()
+        return left is None or left.device is not boot_device.device
+
     async def send_power_command() -> None:
-        if is_resumed or note == REFUSED_IN_POST_NOTE:
+        if is_resumed or note == REFUSED_IN_POST_NOTE or await may_be_used_up():
             await restart_from_device(
                 work, before, with_firmware_mode(await prepare_boot_device(), work.node, work.site)
             )
