@@ -6,6 +6,7 @@ The simulated machine takes any CD for an installer. tests/lab/test_virtual_medi
 from __future__ import annotations
 
 import asyncio
+import re
 import signal
 from collections.abc import Iterator
 from functools import partial
@@ -121,6 +122,20 @@ def test_the_next_engine_ejects_the_iso(lab: Lab, monkeypatch, released: bool) -
     record = lab.operator.ended(number)
     assert record.state is (OperationState.DONE if released else OperationState.CANCELLED), told(record)
     assert lab.machine.medium == ""
+
+
+def test_the_next_engine_ejects_nothing_through_another_bmc(lab: Lab, monkeypatch) -> None:
+    number = lab.start_with_slow_machine()
+    lab.site.stop_engine(signal.SIGKILL)
+    monkeypatch.setattr(runner, "MAX_DOWNTIME_FOR_RESUME", -1.0)
+    text = lab.site.inventory.read_text()
+    first, own = re.findall(r"(?m)^    bmc: .*\n", text)
+    lab.site.inventory.write_text(text.replace(own, "").replace(first, "").replace("    boot: cd\n", first))
+    lab.site.engine()
+    lab.operator.ask(wire.CancelOperation(number))
+    (row,) = lab.operator.ended(number).nodes
+    assert "the inventory now names another BMC" in row.message
+    assert not [line for line in lab.operator.ask(wire.ListAudit(20)).lines if "eject" in line.text]
 
 
 def test_an_eject_that_fails_is_reported_and_does_not_fail_the_boot(lab: Lab, monkeypatch) -> None:

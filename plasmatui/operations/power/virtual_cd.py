@@ -15,6 +15,7 @@ from plasmatui.model.words import Stage
 from plasmatui.operations.power.boot_after_command import boot_started_by
 from plasmatui.operations.runner.inserted_iso import (
     InsertedIso,
+    bmc_of,
     boot_device_for_eject,
     find_inserted_iso,
 )
@@ -29,9 +30,8 @@ def record_iso_insertion(work: NodeWork, url: str) -> None:
 
     This ensures that it is ejected even after an engine restart.
     """
-    work.site.memory.put(
-        VIRTUAL_CD_KEY_PREFIX + work.node, msgspec.json.encode(InsertedIso(url, work.unique_operation_mark))
-    )
+    inserted = InsertedIso(url, work.unique_operation_mark, bmc=bmc_of(work.site, work.node))
+    work.site.memory.put(VIRTUAL_CD_KEY_PREFIX + work.node, msgspec.json.encode(inserted))
 
 
 async def set_boot_device(work: NodeWork, boot: BootDevice) -> None:

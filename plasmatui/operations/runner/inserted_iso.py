@@ -7,6 +7,8 @@ import contextlib
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
+from plasmatui.inventory.bound_entries import bound_entry_of
+from plasmatui.model.binding import Destination
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import OperationRecord
 from plasmatui.operations.runner.journal_keys import VIRTUAL_CD_KEY_PREFIX
@@ -17,11 +19,18 @@ class InsertedIso(msgspec.Struct, frozen=True):
     """An ISO that may be in a node's virtual CD drive.
 
     `owner` is the mark of the operation that inserted it. `stuck` means that an attempt to eject it has failed.
+    `bmc` is where it was inserted; up to 0.14.0, that was not stored.
     """
 
     url: str
     owner: str
     stuck: bool = False
+    bmc: Destination | None = None
+
+
+def bmc_of(site: SiteAccess, node: str) -> Destination | None:
+    inventory = site.inventory()
+    return bound_entry_of(node, inventory).bmc if node in inventory.nodes else None
 
 
 def find_inserted_iso(site: SiteAccess, node: str, owner: str) -> InsertedIso | None:
@@ -50,6 +59,9 @@ async def eject_leftover_iso(site: SiteAccess, node: str, operation: OperationRe
     inserted = find_inserted_iso(site, node, operation.mark)
     if inserted is None:
         return ""
+    if inserted.bmc is not None and inserted.bmc != bmc_of(site, node):
+        site.memory.put(VIRTUAL_CD_KEY_PREFIX + node, b"")
+        return f"the inventory now names another BMC, so its ISO may still be in the CD drive of {inserted.bmc.address}"
     problem = ""
     try:
         await site.bmcs.controller(node, operation.by).set_boot_device(boot_device_for_eject(inserted))
