@@ -4,6 +4,7 @@ import itertools
 
 import pytest
 
+from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from tests.support.paused import HARMLESS, ORDERS, VMS, Case, Change, Pause, drawn, play
 
@@ -40,8 +41,9 @@ def check(private_directories, record_property):
             if case.change in HARMLESS:
                 found += [f"it asks: {question}" for question in outcome.questions]
                 found += [f"it ends {row.state}: {row.message}"] * (row.state is not OperationState.DONE)
+                # The step itself runs again if its end was not journaled.
                 extra = case.pause is Pause.KILL_AFTER and any(
-                    step.id == case.step and step.effect.disturbs for step in outcome.steps
+                    step.id == case.step and step.effect is Effect.MOVES_WORK for step in outcome.steps
                 )
                 if outcome.drains > (self.calm(case.operation, case.workload)).drains + extra:
                     found.append("it drains twice")

@@ -221,8 +221,7 @@ class Scene:
     def _answer(self, row):
         is_about_step = "done" in row.answers
         has_finished = row.steps[-1].id in [step.id for step in self.outcome.steps]
-        if not is_about_step:
-            self.outcome.questions.append(row.question)
+        self.outcome.questions.append(row.question)
         self.engines.answer(self._number, NODE, ("done" if has_finished else "again") if is_about_step else "stop")
 
     # --- the pause ---
@@ -267,9 +266,7 @@ class Scene:
         engines, pause = self.engines, self.case.pause
         with contextlib.ExitStack() as stack:
             if pause is Pause.SUSPENSION:
-                # In the longer time, which a change needs, a node's own timer rolls an update back.
-                is_brief = self.case.change in HARMLESS and self.case.operation in ("update", "rollback")
-                suspension = asyncio.create_task(engines.stand_still(2 if is_brief else 40))
+                suspension = asyncio.create_task(engines.stand_still(40))
                 stack.callback(suspension.cancel)
             await asyncio.sleep(1 if pause is Pause.SUSPENSION else 10)
             # A node that is past its point of no return is not held at once.
