@@ -20,15 +20,11 @@ class OutputPath(click.Path):
         super().__init__(path_type=Path, file_okay=not is_directory, dir_okay=is_directory, readable=False)
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        from plasmatui.base.output_paths import why_cannot_create
+
         path = super().convert(value, param, ctx)
-        whole = Path(os.path.expanduser(os.fsdecode(path))).absolute()
-        if os.path.exists(whole):
-            return path
-        parent = whole.parent if self.file_okay else next(each for each in whole.parents if os.path.exists(each))
-        if not os.path.isdir(parent):
-            self.fail(f"{whole} cannot be created, because {parent} is not a directory.", param, ctx)
-        if not os.access(parent, os.W_OK):
-            self.fail(f"{whole} cannot be created, because {parent} is not writable.", param, ctx)
+        if why := why_cannot_create(Path(os.fsdecode(path)), with_parents=self.dir_okay):
+            self.fail(f"{why}.", param, ctx)
         return path
 
 

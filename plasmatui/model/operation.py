@@ -155,6 +155,9 @@ class UnsafeStart(msgspec.Struct, frozen=True):
     reasons: tuple[OffReason, ...]
 
 
+BAD_INPUT = "bad-input"
+
+
 class NodePlan(msgspec.Struct, frozen=True):
     """The steps for one node, or the reason why it is skipped (no BMC, refused).
 
@@ -195,6 +198,11 @@ class NodePlan(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(
             self, details=(*self.details, *map(str, details)), shared=(*self.shared, *details)
         )
+
+
+def skipped_for_bad_input(node: str, why: str) -> NodePlan:
+    """Return the plan of a node for which the order names something that does not exist, or cannot be used."""
+    return NodePlan(node, skipped=why, cause=BAD_INPUT)
 
 
 class Plan(msgspec.Struct, frozen=True):

@@ -40,7 +40,7 @@ class PlanOrder(msgspec.Struct, frozen=True, tag="plan"):
     `choice`: replaces parts of `pace`, or of the inventory's policy. `unattended`: nobody will read the plan, so it
     leaves out slow previews. While it is made, `PlanProgress` items say what it waits for. An inventory that changed
     on disk is read first; Problem "inventory" if it is invalid. `retry`: for `retries.plan_of_retry`, which
-    makes it the plan of a `RetryOperation`.
+    makes it the plan of a `RetryOperation`. `override`: as in `StartOrder`; only its names are checked.
     """
 
     order: Order
@@ -50,6 +50,7 @@ class PlanOrder(msgspec.Struct, frozen=True, tag="plan"):
     choice: PaceChoice = PaceChoice()
     unattended: bool = False
     retry: bool = False
+    override: tuple[str, ...] = ()
 
 
 class KeepPlan(msgspec.Struct, frozen=True, tag="keep-plan"):

@@ -54,6 +54,13 @@ async def test_each_refusal_names_its_reason_and_changes_nothing(busy):
     assert (busy.on(), busy.node("n2", 2).state) == (["n2"], OperationState.HELD)
 
 
+async def test_answer_that_the_question_does_not_take_is_bad_input(busy):
+    for node, id_ in (("n2", "bad-input"), ("n3", "unknown-node"), ("n1", "refused")):
+        with pytest.raises(EngineError) as caught:
+            await busy.client.ask(wire.ReleaseOperation(2, node, "maybe"))
+        assert caught.value.problem.id == id_
+
+
 async def test_which_operations_are_listed(busy):
     for request, numbers in (
         (wire.ListOperations(), [2, 1]),

@@ -68,7 +68,7 @@ REFUSED_BY_THE_OPERATION = {
     *("--key", "--dir", "backup make --output", "restore --service", "ops release node", "ops release answer"),
     *(f"{name} --confirm" for name in ("install", "provision", "add", "restore", "recover-cluster", "ops retry")),
 }
-"""Only the engine can judge these, for an operation that applies. Their exit codes are tested with that operation."""
+"""Only the engine can judge these, for an operation that applies. They are tested below, or with that operation."""
 
 FURTHER_WORDS = {
     "audit": "--since 1h",
@@ -166,3 +166,28 @@ def test_every_command_that_needs_the_inventory_exits_with_2_if_it_is_invalid(te
             if code != 2 or "inventory.yaml" not in out + error:
                 wrong.append(f"{name}: exit {code}: {error[-200:]}")
     assert not wrong, "\n".join(wrong)
+
+
+NAMES_THAT_ONLY_THE_ENGINE_KNOWS = (
+    "run nosuch node02",
+    "boot node02 --netboot nosuch",
+    "reboot node02 --override nosuch",
+    "rollback node02 --to 99",
+    "backup node02 --service nosuch",
+    f"backup node02 --output {BELOW_A_FILE}",
+    "restore . node02",
+    "recover-cluster . node01",
+    f"set-bmc-password node02 --dir {BELOW_A_FILE}",
+    f"sshkeys rotate @all --key {BELOW_A_FILE}",
+)
+
+
+def test_bad_value_that_only_the_plan_finds_exits_with_2_before_anything_starts(terminal):
+    lines = [f"{line} {flag}" for line in NAMES_THAT_ONLY_THE_ENGINE_KNOWS for flag in ("--plan", "--yes")]
+    assert {line: code for line in lines if (code := terminal.type(line.split(), 600)[0]) != 2} == {}
+    assert list(terminal.operations()) == [1]
+
+
+def test_plan_with_nothing_to_do_is_no_bad_input(terminal):
+    code, text, _ = terminal.type(["install", "node02", "--plan"], 600)
+    assert (code, "nothing to do" in text) == (0, True)

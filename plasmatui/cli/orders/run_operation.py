@@ -30,7 +30,7 @@ from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
-from plasmatui.model.operation import OperationRecord, Order, Plan, RollbackOrder, UpdateOrder
+from plasmatui.model.operation import BAD_INPUT, OperationRecord, Order, Plan, RollbackOrder, UpdateOrder
 from plasmatui.model.starting import start_request, taken_back
 from plasmatui.model.words import OperationState, Role
 from plasmatui.report.next_steps import NextStepAdvisor
@@ -61,9 +61,13 @@ def run_order(
         order = msgspec.structs.replace(order, renew_lock=True)
         _report_moved_files(plan)  # the next plan finds them moved
         plan = run_async(_connect_and_plan(settings, order, node_set, options))
+    is_bad_input = all(node.cause == BAD_INPUT for node in plan.nodes)
     if options.plan:
         print_plan(plan, options)
-        return EXIT_REFUSED if options.refusal_reason(plan) or (plan.locked and not options.break_lock) else EXIT_OK
+        is_refused = options.refusal_reason(plan) or (plan.locked and not options.break_lock)
+        return EXIT_USAGE if is_bad_input else EXIT_REFUSED if is_refused else EXIT_OK
+    if is_bad_input:  # before a guard refuses what could not run anyway
+        warn_about_skipped_nodes(plan, options.as_json)
 
     def make_request(plan: Plan) -> wire.StartOrder:
         return start_request(
@@ -249,9 +253,10 @@ async def _connect_and_plan(settings: Settings, order: Order, node_set: str, opt
         if not options.plan:
             await check_role(settings, client.welcome.role, order, names, options)
         to_start = not (options.plan or options.break_lock)
-        return await request_plan(
-            client, wire.PlanOrder(order, names, None, to_start, options.pace_choice, options.is_unattended)
+        request = wire.PlanOrder(
+            order, names, None, to_start, options.pace_choice, options.is_unattended, override=options.override
         )
+        return await request_plan(client, request)
 
 
 async def _start_and_follow(

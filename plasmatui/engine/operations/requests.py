@@ -128,6 +128,7 @@ class OperationRequests:
         async def planner(progress: TextCallback, output: TextCallback) -> Plan:
             await self._reload_inventory_if_changed()
             nodes = self._require_known_nodes(body.nodes)
+            self._require_known_overrides(body.override)
             await self._notes_and_locks.refresh_from_other_engines()
             shown = None if body.unattended else progress
             order = with_nix_path(body.order, session.nix_path)
@@ -257,7 +258,7 @@ class OperationRequests:
         except UnknownOperationError:
             raise self._not_running_error(body.number) from None
         if record is None:
-            raise ProblemError("refused", self._why_hold_was_not_released(body))
+            raise self._not_released_error(body)
         return wire.OperationReply(record)
 
     def _require_role_for(self, session: Session, record: OperationRecord) -> None:
@@ -282,15 +283,16 @@ class OperationRequests:
     def _require_known_nodes(self, nodes: tuple[str, ...]) -> tuple[str, ...]:
         return require_known_nodes(nodes, self._store.nodes)
 
-    def _why_hold_was_not_released(self, body: wire.ReleaseOperation) -> str:
+    def _not_released_error(self, body: wire.ReleaseOperation) -> ProblemError:
         record = self._store.operations.get(body.number)
         nodes = {node.node: node for node in record.nodes} if record is not None else {}
         node = nodes.get(body.node)
         if node is None:
-            return f"operation {body.number} has no node {body.node}"
+            return ProblemError("unknown-node", f"operation {body.number} has no node {body.node}")
         if not node.answers:
-            return f"{body.node} is not waiting for an answer in operation {body.number}"
-        return f"{body.node} takes one of these answers: {', '.join(node.answers)}. {node.whole_question}"
+            return ProblemError("refused", f"{body.node} is not waiting for an answer in operation {body.number}")
+        text = f"{body.node} takes one of these answers: {', '.join(node.answers)}. {node.whole_question}"
+        return ProblemError("bad-input", text)
 
     @_refuse_on_edit_conflict()
     async def _retry(self, session: Session, _: int, body: wire.RetryOperation) -> wire.ReplyBody:
@@ -380,19 +382,22 @@ class OperationRequests:
             return ProblemError("refused", f"operation {number}: {self._store.operations[number].held}")
         return ProblemError("refused", f"operation {number} is not running. `plasmatui ops list` shows which are.")
 
-    def _validate_overrides(self, body: wire.StartOrder | wire.RetryOperation) -> bool:
-        """Raise `ProblemError` if a request's `--override` or `--override-quorum` has a wrong name.
-
-        Return whether it overrides all guards.
-        """
+    def _require_known_overrides(self, override: tuple[str, ...]) -> None:
         known = self._runner.guarded_workloads()
-        if strange := [name for name in body.override if name not in (*known, HazardKind.BUSY, *UpdateRisk)]:
+        if strange := [name for name in override if name not in (*known, HazardKind.BUSY, *UpdateRisk)]:
             names = ", ".join(known) or "this inventory has none"
             text = (
                 f"--override takes `{'`, `'.join((HazardKind.BUSY, *UpdateRisk))}`, or the name of a Kubernetes, "
                 f"Slurm or Ceph service ({names}), not {strange[0]!r}"
             )
             raise ProblemError("bad-input", f"{text}; the quorum guard needs --override-quorum CLUSTER")
+
+    def _validate_overrides(self, body: wire.StartOrder | wire.RetryOperation) -> bool:
+        """Raise `ProblemError` if a request's `--override` or `--override-quorum` has a wrong name.
+
+        Return whether it overrides all guards.
+        """
+        self._require_known_overrides(body.override)
         typed = body.override_quorum
         if typed and typed != self._cluster_name():
             raise ProblemError(

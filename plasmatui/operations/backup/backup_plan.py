@@ -14,10 +14,11 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.backups.manifest import ETC_NIXOS_PART
+from plasmatui.base.output_paths import why_cannot_create
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import BackupOrder, NodePlan, Order
+from plasmatui.model.operation import BackupOrder, NodePlan, Order, skipped_for_bad_input
 from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import NIXOS_CONFIG_DIR, NodeData, default_backup_directory, read_node_data
@@ -203,9 +204,8 @@ async def complete_plans(
 
     inventory = site.inventory()
     order = msgspec.structs.replace(order, directory=order.directory or default_backup_directory(inventory))
-    problem = _options_problem(order, site)
-    if problem:
-        return order, tuple(NodePlan(plan.node, skipped=problem) for plan in plans)
+    if problem := await asyncio.to_thread(_options_problem, order, site):
+        return order, tuple(skipped_for_bad_input(plan.node, problem) for plan in plans)
     groups = await read_all_raft_groups(site.cluster())
     leads = {group.leader_node: group.name for group in groups if group.leader_node}
     name = order.name or f"{inventory.cluster}-{units.file_timestamp()}"
@@ -236,7 +236,7 @@ def _options_problem(order: BackupOrder, site: SiteAccess) -> str:
             return f"--service {name}: the inventory has no such service. It has these: {', '.join(known)}"
         if not known[name].data:
             return f"--service {name}: its data directory is unknown. Set services.{name}.data in the inventory"
-    return ""
+    return why_cannot_create(Path(order.directory), with_parents=True)
 
 
 async def read_data_to_back_up(order: BackupOrder, node: str, site: SiteAccess) -> NodeData:

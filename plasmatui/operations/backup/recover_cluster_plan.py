@@ -19,7 +19,7 @@ from plasmatui.backups.manifest import Backup, BackupError, BackupPart
 from plasmatui.cluster.request_descriptions import describe_member_list_requests
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
-from plasmatui.model.operation import BackupOrder, NodePlan, Order, RecoverClusterOrder
+from plasmatui.model.operation import BackupOrder, NodePlan, Order, RecoverClusterOrder, skipped_for_bad_input
 from plasmatui.model.step import Effect, Phase, Step
 from plasmatui.operations.backup import restore_plan
 from plasmatui.operations.backup.backup_plan import services_to_back_up
@@ -121,7 +121,7 @@ async def complete_plans(
     try:
         backup = await asyncio.to_thread(choose_backup, order, names, site)
     except BackupError as error:
-        return order, tuple(NodePlan(plan.node, skipped=str(error)) for plan in plans)
+        return order, tuple(skipped_for_bad_input(plan.node, str(error)) for plan in plans)
     order = RecoverClusterOrder(backup.directory)
     return order, tuple(_complete_plan(order, plan, backup, site) for plan in plans)
 

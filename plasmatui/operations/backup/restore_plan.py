@@ -21,7 +21,7 @@ from plasmatui.backups.manifest import (
     read_backup,
 )
 from plasmatui.inventory.inventory import NO_UNIT, Service
-from plasmatui.model.operation import NodePlan, Order, RestoreOrder
+from plasmatui.model.operation import NodePlan, Order, RestoreOrder, skipped_for_bad_input
 from plasmatui.model.step import Case, Effect, Fact, Phase, Step
 from plasmatui.operations.backup import consul_snapshots
 from plasmatui.operations.backup.node_data import default_backup_directory
@@ -292,7 +292,7 @@ def _complete_plan(order: RestoreOrder, plan: NodePlan, site: SiteAccess) -> Nod
                     f"{part.file} yourself, or choose other services with --service"
                 )
     except BackupError as error:
-        return NodePlan(node, skipped=str(error))
+        return skipped_for_bad_input(node, str(error))
     snapshots = [part.service for part in manifest.parts if part.codec == SNAPSHOT_CODEC]
     if named := [name for name in order.services if name in snapshots]:
         text = (
@@ -302,7 +302,7 @@ def _complete_plan(order: RestoreOrder, plan: NodePlan, site: SiteAccess) -> Nod
         return NodePlan(node, skipped=f"{node}: {', '.join(named)}: {text}")
     missing = [name for name in order.services if manifest.part(name) is None]
     if missing or not parts:
-        return NodePlan(node, skipped=f"{node}: the backup has no data of {', '.join(missing) or 'services'}")
+        return skipped_for_bad_input(node, f"{node}: the backup has no data of {', '.join(missing) or 'services'}")
     return NodePlan(node, plan_steps(order, node, site), "", (*plan.notes, *restore_notes(node, manifest, parts)))
 
 

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from plasmatui.base.gitignore import ignore_file_in_git
 from plasmatui.base.hostnames import canonical_host
+from plasmatui.base.output_paths import why_cannot_create
 from plasmatui.bmc import password_change_verification
 from plasmatui.bmc.controller import BmcError, Controller, PasswordChangeRequiredError
 from plasmatui.bmc.credentials import read_login_secret
@@ -23,7 +24,7 @@ from plasmatui.bmc.password_change_verification import PasswordChangeReply, Whic
 from plasmatui.bmc.retries import retry_while_busy
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.text.edit import Editor
-from plasmatui.model.operation import NodePlan
+from plasmatui.model.operation import NodePlan, skipped_for_bad_input
 from plasmatui.model.orders.bmc import SetBmcPasswordOrder
 from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.operations.install.inventory_changes import edit_inventory_step, run_inventory_edit, with_inventory_diff
@@ -109,6 +110,8 @@ async def complete_plans(
     order: SetBmcPasswordOrder, plans: tuple[NodePlan, ...], site: SiteAccess
 ) -> tuple[SetBmcPasswordOrder, tuple[NodePlan, ...]]:
     """Skip nodes whose change would lock others out, or could not be written to the inventory."""
+    if problem := await asyncio.to_thread(why_cannot_create, _password_directory(order, site), with_parents=True):
+        return order, tuple(skipped_for_bad_input(plan.node, problem) for plan in plans)
     bmcs, flake = site.inventory().bmcs, site.inventory().flake_directory
     public = flake is not None and _password_directory(order, site).resolve().is_relative_to(flake)
     accounts = Counter((canonical_host(bmc.address), bmc.port, bmc.username) for bmc in bmcs.values())

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.base.gitignore import ignore_file_in_git
+from plasmatui.base.output_paths import why_cannot_create
 from plasmatui.certs.authorized_keys import has_key, with_key, without_key
 from plasmatui.certs.sshkeys import (
     KeyFileError,
@@ -31,7 +32,7 @@ from plasmatui.inventory.machines import SshEntry
 from plasmatui.inventory.nodesets import fold
 from plasmatui.inventory.text.splice import EditError
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import NodePlan, SshKeysRotateOrder
+from plasmatui.model.operation import NodePlan, SshKeysRotateOrder, skipped_for_bad_input
 from plasmatui.operations.credentials import ssh_keys_plan
 from plasmatui.operations.credentials.authorized_keys import (
     accepts_key,
@@ -61,6 +62,8 @@ async def complete_plans(
     if key and not (order.old and order.new):
         new = order.new or await asyncio.to_thread(next_key_path, key, units.file_timestamp()[:8])
         order = SshKeysRotateOrder(key, new)
+    if order.new and (problem := await asyncio.to_thread(why_cannot_create, Path(order.new), with_parents=True)):
+        return order, tuple(skipped_for_bad_input(plan.node, problem) for plan in plans)
     problem = await asyncio.to_thread(lambda: _why_cannot_rotate(order) or _why_locked_out(order, plans, site))
     if problem:
         return order, tuple(NodePlan(plan.node, skipped=problem) for plan in plans)

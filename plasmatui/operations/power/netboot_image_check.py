@@ -13,7 +13,7 @@ import msgspec
 
 from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.model.operation import BootOrder, NodePlan
+from plasmatui.model.operation import BootOrder, NodePlan, skipped_for_bad_input
 from plasmatui.model.step import Step
 from plasmatui.operations.power.boot_service_control import open_installer_offers
 from plasmatui.operations.runner.errors import NodeFailedError
@@ -22,7 +22,7 @@ from plasmatui.operations.runner.ssh import running_installer_host
 from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
 from plasmatui.pxe.images.image_selection import why_login_would_fail
 from plasmatui.pxe.images.one_time_image import ChosenImage, find_image
-from plasmatui.pxe.images.store import ImageStore, ImageStoreError
+from plasmatui.pxe.images.store import ImageNameError, ImageStore, ImageStoreError
 from plasmatui.remote.retrying import run_with_retries
 
 
@@ -46,6 +46,8 @@ async def pin_image_and_check_plans(
     """
     try:
         image = await _find_image(inventory, order.netboot)
+    except ImageNameError as error:
+        return order, tuple(skipped_for_bad_input(plan.node, f"{plan.node}: {error}; {error.hint}") for plan in plans)
     except ImageStoreError as error:
         return order, tuple(_refused_plan(plan, f"{error}; {error.hint}") for plan in plans)
     if not inventory.pxe.builtin and open_installer_offers(inventory) is None:

@@ -8,7 +8,7 @@ import msgspec
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
-from plasmatui.model.operation import NodePlan, Order, RollbackOrder
+from plasmatui.model.operation import BAD_INPUT, NodePlan, Order, RollbackOrder
 from plasmatui.model.orders.update import RollbackTarget
 from plasmatui.model.step import Fact, Phase, Step
 from plasmatui.model.system import Mark
@@ -152,7 +152,8 @@ async def _complete_node_plan(
         state = await read_boot_state(node, site, entry.system)
         keys = await ssh_key_warnings(node, site, facts.running, entry.system)
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(node, skipped=message_with_remedy(error), cause=error.id), stored, False
+        cause = BAD_INPUT if order.to and error.id == "generation-missing" else error.id
+        return NodePlan(node, skipped=message_with_remedy(error), cause=cause), stored, False
     if stored is not None and facts.base == facts.next == entry.system:
         text = f"{node}: it has returned to generation {facts.generation} meanwhile"
         return NodePlan(node, skipped=text, error="refused"), stored, False

@@ -8,6 +8,7 @@ from plasmatui.pxe.images.store import (
     INITRD_FILE,
     KERNEL_FILE,
     NETBOOT_SCRIPT_FILE,
+    ImageNameError,
     ImageStore,
     ImageStoreError,
     describe_damage,
@@ -46,7 +47,7 @@ def find_image(store: ImageStore, name: str) -> ChosenImage:
         try:
             version = store.find(active.get(name, name))
         except ImageStoreError:
-            raise ImageStoreError(
+            raise ImageNameError(
                 f"no single published image is named {name[:100]!a} (profiles with one: {', '.join(active) or 'none'})",
                 "plasmatui images list shows the versions; plasmatui images fetch or deploy publishes one",
             ) from None
