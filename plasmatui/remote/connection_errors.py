@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 import enum
-import re
 import socket
 
 import asyncssh
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.parts import Defect
+from plasmatui.remote.algorithm_mismatch import AlgorithmKind, AlgorithmMismatch
+from plasmatui.remote.handshake import LEGACY_HOST_KEY_ALGORITHMS
 from plasmatui.remote.login_shell import CommandNotRunError
 from plasmatui.text import clean_line
 
 _CHECK_SSHD_HINT = "Check that sshd runs there and can be reached"
-
-_NO_COMMON_ALGORITHM_RE = re.compile(r"No matching (.+) algorithm found, sent .* and received (.*)")
-"""asyncssh's message, which begins with the long list of our own algorithms."""
-_PSEUDO_ALGORITHM_PREFIXES = ("ext-info-", "kex-strict-")
 
 MAX_BANNER_CHARACTERS = 300
 """How much of a banner's end is quoted. A legal notice comes first, and what the user must do comes last."""
@@ -144,27 +141,18 @@ def explain_connect_error(error: Exception, where: str, login: str, timeout: flo
     if isinstance(error, OSError):
         why = ConnectFailure.SILENT if "timed out" in detail else ConnectFailure.UNREACHABLE
         return _make_connect_error(where, error.strerror or detail, why, _CHECK_SSHD_HINT)
-    if lack := why_no_common_algorithm(error):
-        remedy = "Allow one more in its sshd_config. An obsolete one works if your ssh_config lists it"
-        return _make_connect_error(where, lack, ConnectFailure.PROTOCOL, remedy)
     if isinstance(error, UnicodeDecodeError) or detail == "Version too long":
         text = "its version line is not ASCII of at most 255 characters, which plasmatui needs"
         return _make_connect_error(where, text, ConnectFailure.PROTOCOL, "Change VersionAddendum in its sshd_config")
     return _make_connect_error(where, detail, ConnectFailure.PROTOCOL, _CHECK_SSHD_HINT)
 
 
-def why_no_common_algorithm(error: Exception) -> str:
-    """If `error` means that we share no algorithm of some kind with the server, name what it offers. Else return ""."""
-    found = _NO_COMMON_ALGORITHM_RE.match(error.reason) if isinstance(error, asyncssh.KeyExchangeFailed) else None
-    if found is None:
-        return ""
-    offered = ", ".join(name for name in found[2].split(",") if not name.startswith(_PSEUDO_ALGORITHM_PREFIXES))
-    return f"it shares no {found[1]} algorithm with plasmatui: it offers only {clean_line(offered, 200)}"
-
-
-def explain_obsolete_host_key(where: str, algorithm: str) -> ConnectError:
-    remedy = f"Give it an Ed25519 key, or set `HostKeyAlgorithms +{algorithm}` for it in your ssh_config"
-    text = f"its host key needs the obsolete algorithm {algorithm}"
+def explain_algorithm_mismatch(where: str, mismatch: AlgorithmMismatch) -> ConnectError:
+    text, remedy = str(mismatch), "Allow one more in its sshd_config. An obsolete one works if your ssh_config lists it"
+    if mismatch.kind is AlgorithmKind.HOST_KEY:
+        remedy = "Check HostKeyAlgorithms in your ssh_config"
+        if obsolete := next((name for name in mismatch.offered if name in LEGACY_HOST_KEY_ALGORITHMS), ""):
+            remedy = f"Give it an Ed25519 key, or set `HostKeyAlgorithms +{obsolete}` for it in your ssh_config"
     return _make_connect_error(where, text, ConnectFailure.PROTOCOL, remedy)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import deque
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_address
@@ -25,14 +25,15 @@ from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.paths import agents
 from plasmatui.remote import handshake, host_key_settings, login_keys
+from plasmatui.remote.algorithm_mismatch import find_mismatch
 from plasmatui.remote.channel import CLOSE_TIMEOUT
 from plasmatui.remote.connection_errors import (
     AgentGoneError,
     ConnectError,
     ConnectFailure,
+    explain_algorithm_mismatch,
     explain_connect_error,
     explain_keys_not_asked_for,
-    explain_obsolete_host_key,
     explain_proxy_failure,
     explain_unfinished_login,
 )
@@ -307,14 +308,16 @@ class ConnectionOpener:
             raise failure
         return await self._open_via_jump(target, via, may_retry=False)  # the master connection may just have broken
 
-    async def _fetch_host_key(self, target: SshTarget, algorithms: Sequence[str] = ()) -> asyncssh.SSHKey:
-        """Return the host key that a login would meet, or else one for `algorithms`. A server has several."""
-        options = _algorithm_options(target, algorithms or HostKeyChecker(target, KnownKeysOnly(), ()).algorithms)
+    async def _fetch_host_key(self, target: SshTarget) -> asyncssh.SSHKey:
+        """Return the host key that a login would meet. A server has several."""
+        options = _algorithm_options(target, HostKeyChecker(target, KnownKeysOnly(), ()).algorithms)
         transport, _ = await self._open_transport(target)
         try:
             async with asyncio.timeout(self._connect_timeout):
                 key = await handshake.fetch_host_key(transport.sock, options)
         except (asyncssh.Error, OSError, TimeoutError, ValueError) as error:
+            if isinstance(error, asyncssh.KeyExchangeFailed):
+                await self._require_common_algorithms(target, options)
             raise explain_connect_error(error, str(target), "", self._connect_timeout) from error
         finally:
             transport.close()
@@ -322,17 +325,15 @@ class ConnectionOpener:
             raise CommandError("ssh-refused", f"ssh to {target}: it shows no host key")
         return key
 
-    async def _require_current_host_key_type(self, target: SshTarget, checker: HostKeyChecker) -> None:
-        """Raise `ConnectError` if the server answers to an obsolete host key algorithm, and not to the offered ones."""
-        obsolete = [name for name in handshake.LEGACY_HOST_KEY_ALGORITHMS if name not in checker.algorithms]
+    async def _require_common_algorithms(self, target: SshTarget, options: Mapping[str, Any]) -> None:
+        """Raise `ConnectError` if the server shares no algorithm of some kind with `options`."""
+        transport, _ = await self._open_transport(target)
         try:
-            key = await self._fetch_host_key(target, obsolete)
-        except CommandError:
-            return
-        with contextlib.suppress(CommandError):
-            await self._fetch_host_key(target)
-            return
-        raise explain_obsolete_host_key(str(target), key.get_algorithm())
+            mismatch = await find_mismatch(transport.sock, options)
+        finally:
+            transport.close()
+        if mismatch is not None:
+            raise explain_algorithm_mismatch(str(target), mismatch)
 
     async def _log_in(
         self, target: SshTarget, checker: HostKeyChecker, transport: Transport
@@ -360,11 +361,8 @@ class ConnectionOpener:
         except (asyncssh.Error, OSError, TimeoutError, ValueError) as error:
             if is_host_key_error(error):
                 raise checker.refusal_error() from error
-            if checker.was_dropped_in_key_exchange(error):
-                if checker.may_lack_common_algorithm:
-                    text = "sshd ended the connection; it may have no key of a type that HostKeyAlgorithms allows"
-                    raise ConnectError("ssh-refused", f"ssh to {target}: {text}", ConnectFailure.DROPPED) from error
-                await self._require_current_host_key_type(target, checker)
+            if checker.has_key_exchange_failed(error):
+                await self._require_common_algorithms(target, options)
             if isinstance(error, asyncssh.PermissionDenied) and not checker.has_offered_all_keys:
                 raise explain_keys_not_asked_for(str(target), target.user) from error
             waits_for_agent = agent is not None and agent.is_waiting

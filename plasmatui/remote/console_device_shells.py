@@ -9,15 +9,18 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 import asyncssh
+from asyncssh.public_key import get_default_certificate_algs, get_default_public_key_algs
 
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.machines import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.remote import login_keys
-from plasmatui.remote.connection_errors import explain_connect_error, why_no_common_algorithm
-from plasmatui.remote.handshake import COMMON_OPTIONS, HandshakeObserver
+from plasmatui.remote.algorithm_mismatch import find_mismatch
+from plasmatui.remote.connection_errors import explain_connect_error
+from plasmatui.remote.handshake import COMMON_OPTIONS, LEGACY_HOST_KEY_ALGORITHMS, HandshakeObserver
 from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts
 from plasmatui.remote.target import SshTarget, TargetRole
+from plasmatui.remote.transport import connect_tcp
 from plasmatui.text import clean_line
 
 CONNECT_TIMEOUT: Final = 30.0
@@ -130,11 +133,34 @@ async def open_shell(
             )
     except (asyncssh.Error, OSError, TimeoutError, ValueError) as error:
         await shell.close()
+        if client.has_key_exchange_failed(error):
+            await _require_common_algorithms(login)
         raise _explain_login_error(error, login, client, bool(password)) from error
     except asyncio.CancelledError:
         await shell.close()
         raise
     return shell
+
+
+async def _require_common_algorithms(login: DeviceLogin) -> None:
+    """Raise `CommandError` if the device shares no algorithm of some kind with the login."""
+    host_keys = [name.decode() for name in (*get_default_certificate_algs(), *get_default_public_key_algs())]
+    options: dict[str, Any] = {"server_host_key_algs": host_keys}
+    if login.allows_legacy_algorithms:
+        options = {**_LEGACY_ALGORITHMS, "server_host_key_algs": [*host_keys, *LEGACY_HOST_KEY_ALGORITHMS]}
+    try:
+        async with asyncio.timeout(CONNECT_TIMEOUT):
+            transport = await connect_tcp(login.address, login.port)
+    except OSError:
+        return
+    try:
+        mismatch = await find_mismatch(transport.sock, options)
+    finally:
+        transport.close()
+    if mismatch is None:
+        return
+    allow_old = f"its SSH is too old. If you trust its network, allow old algorithms with `legacy: true` ({mismatch})"
+    raise CommandError("ssh-refused", str(mismatch) if login.allows_legacy_algorithms else allow_old)
 
 
 @contextlib.asynccontextmanager
@@ -157,14 +183,6 @@ def _explain_login_error(
             f"its host key {validator.presented_key.get_fingerprint('sha256')} {what}. Compare it with the "
             "BMC's web page, then set it as host_key",
         )
-    allow_old = "If you trust its network, allow old algorithms with `legacy: true`"
-    if isinstance(error, asyncssh.KeyExchangeFailed):
-        lack = why_no_common_algorithm(error) or clean_line(str(error), 300)
-        text = lack if login.allows_legacy_algorithms else f"its SSH is too old. {allow_old} ({lack})"
-        return CommandError("ssh-refused", text)
-    if validator.was_dropped_in_key_exchange(error) and not login.allows_legacy_algorithms:
-        text = f"it ended the connection during the key exchange, so its host key may be too old. {allow_old}"
-        return CommandError("ssh-refused", text)
     if isinstance(error, asyncssh.PermissionDenied) and by_password:
         return CommandError("ssh-refused", f"it refuses the password of {login.user}")
     return explain_connect_error(error, str(login), f"no password, and the key for user {login.user}", CONNECT_TIMEOUT)

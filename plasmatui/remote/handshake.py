@@ -39,26 +39,28 @@ class HandshakeObserver(asyncssh.SSHClient):
     def public_key_auth_requested(self) -> None:
         self.has_offered_all_keys = True
 
-    def was_dropped_in_key_exchange(self, error: Exception) -> bool:
-        """Whether the server ended the connection after its version line, and before its host key.
+    def has_key_exchange_failed(self, error: Exception) -> bool:
+        """Whether the connection has ended after the server's version line, and before its host key.
 
-        OpenSSH does that without a word if it shares no type of host key with us. If it is overloaded, or penalises
-        this host, it sends no version.
+        If OpenSSH is overloaded, or penalises this host, it sends no version.
         """
-        has_ended = isinstance(error, ConnectionError | asyncssh.ConnectionLost)
+        has_ended = isinstance(error, ConnectionError | asyncssh.ConnectionLost | asyncssh.KeyExchangeFailed)
         has_version = self._connection is not None and self._connection.get_extra_info("server_version") is not None
         return has_ended and has_version and self.presented_key is None
 
 
-async def fetch_host_key(sock: socket.socket, algorithm_options: Mapping[str, Any]) -> asyncssh.SSHKey | None:
-    """Return the host key of the server at `sock`, without verifying it and without a login."""
-    options = asyncssh.SSHClientConnectionOptions(
+def options_without_login(algorithm_options: Mapping[str, Any]) -> asyncssh.SSHClientConnectionOptions:
+    return asyncssh.SSHClientConnectionOptions(
         username="nobody", client_keys=None, known_hosts=None, **COMMON_OPTIONS, **algorithm_options
     )
+
+
+async def fetch_host_key(sock: socket.socket, algorithm_options: Mapping[str, Any]) -> asyncssh.SSHKey | None:
+    """Return the host key of the server at `sock`, without verifying it and without a login."""
     return await asyncssh.get_server_host_key(
         sock=sock,
         config=None,
-        options=options,
+        options=options_without_login(algorithm_options),
         kex_algs=algorithm_options.get("kex_algs", ()),
         server_host_key_algs=algorithm_options["server_host_key_algs"],
     )

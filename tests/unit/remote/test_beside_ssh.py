@@ -7,6 +7,7 @@ import dataclasses
 import os
 import subprocess
 
+import asyncssh
 import pytest
 
 from plasmatui.inventory.loader import load
@@ -256,6 +257,22 @@ async def test_console_with_legacy_is_told_which_algorithm_is_missing(lab):
     await lab.start(ONLY_SSH_LOGS_IN["key exchange that needs liboqs"][0], "")
     with pytest.raises(CommandError, match="it offers only sntrup761"):
         await open_console(lab, is_legacy=True)
+
+
+async def test_missing_algorithm_is_named_although_the_end_of_the_connection_is_noticed_first(lab, monkeypatch):
+    connect = asyncssh.connect
+
+    async def connect_on_a_busy_host(*arguments, **options):
+        try:
+            return await connect(*arguments, **options)
+        except asyncssh.KeyExchangeFailed:
+            raise asyncssh.ConnectionLost("Connection lost") from None
+
+    monkeypatch.setattr(asyncssh, "connect", connect_on_a_busy_host)
+    await lab.start("sshd 'Ciphers aes128-cbc'", KEY)
+    assert "it offers only aes128-cbc" in await lab.refusal()
+    with pytest.raises(CommandError, match=r"`legacy: true` .*it offers only aes128-cbc"):
+        await open_console(lab)
 
 
 @pytest.mark.parametrize(("command", "size"), [("cat >$0", 3_000_000), (": >$0", 0)])
