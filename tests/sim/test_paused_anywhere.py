@@ -129,3 +129,10 @@ def test_recover_spares_a_node_that_was_repaired_meanwhile(private_directories):
 def test_output_of_the_old_system_is_not_taken_for_the_next_boot(private_directories, step, pause):
     outcome = played(private_directories, "reprovision", step, pause, Change.NOTHING)
     assert outcome.record.state is OperationState.DONE
+
+
+@pytest.mark.parametrize(("step", "pause"), [("see-ssh", Pause.SUSPENSION), ("disarm", Pause.KILL_BEFORE)])
+def test_trial_that_its_timer_has_ended_during_a_pause_is_repeated_and_checked_again(private_directories, step, pause):
+    outcome = played(private_directories, "update", step, pause, Change.NOTHING)
+    trial = [each.id for each in outcome.steps if each.id in ("test", "see-ssh")]
+    assert (outcome.record.state, trial) == (OperationState.DONE, ["test", "see-ssh"] * 2)

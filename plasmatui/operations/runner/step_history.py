@@ -46,6 +46,7 @@ class StepHistory:
         self._earlier_records = prior
         self._current_records = now
         self._ignore_before = 0.0
+        self._forgotten: list[StepRecord] = []
         self._clock_offset = time.time() - time.monotonic()
 
     @property
@@ -71,8 +72,11 @@ class StepHistory:
 
     def last_record(self, id_: str) -> StepRecord | None:
         """Return a step's last record from this run or an earlier one. None if it was never started."""
-        own = [step for step in self._current_records() if step.id == id_ and step.begin >= self._ignore_before]
-        return own[-1] if own else self._earlier_records.get(id_)
+        return self._last_record_by_step().get(id_)
+
+    def _last_record_by_step(self) -> dict[str, StepRecord]:
+        own = (step for step in self._current_records() if step.begin >= self._ignore_before)
+        return {**self._earlier_records, **last_record_by_step(step for step in own if step not in self._forgotten)}
 
     def started_at(self, id_: str) -> float:
         """Return when a step was last started, in this run or an earlier one, in Unix seconds.
@@ -93,8 +97,7 @@ class StepHistory:
 
     def steps_with_effect(self, *effects: Effect) -> tuple[StepRecord, ...]:
         """Return the last record of each step with one of these effects, from this run or an earlier one."""
-        own = last_record_by_step(step for step in self._current_records() if step.begin >= self._ignore_before)
-        return tuple(step for step in {**self._earlier_records, **own}.values() if step.effect in effects)
+        return tuple(step for step in self._last_record_by_step().values() if step.effect in effects)
 
     def was_done_earlier(self, id_: str) -> bool:
         """Whether an earlier run finished the step."""
@@ -137,7 +140,8 @@ class StepHistory:
         )
 
     def forget(self, *ids: str) -> None:
-        """Ignore what an earlier run did in these steps, so that they are run again."""
+        """Ignore what was done in these steps so far, so that they are run again."""
+        self._forgotten += (step for step in self._current_records() if step.id in ids)
         self._earlier_records = {id_: step for id_, step in self._earlier_records.items() if id_ not in ids}
 
     def forget_before(self, moment: float) -> None:

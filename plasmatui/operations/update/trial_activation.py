@@ -149,6 +149,7 @@ async def run_live_trial(work: NodeWork, change: SystemChange) -> None:
             work.log(
                 "the node rolled back while this host was suspended or paused, so the new system will be tried again"
             )
+            work.history.forget("disarm")
 
 
 async def _arm_activate_disarm(work: NodeWork, change: SystemChange, begin: float) -> None:
@@ -171,7 +172,14 @@ async def _arm_activate_disarm(work: NodeWork, change: SystemChange, begin: floa
         work.skip_step("see-ssh", "it is running its old system")
     else:
         await work.run_check_step("see-ssh", lambda: _check_new_ssh_connection(work, change))
-    await work.run_change_step("disarm", lambda: _remove_rollback_units(work))
+    await work.run_change_step("disarm", lambda: _disarm_after_trial(work, change, begin))
+
+
+async def _disarm_after_trial(work: NodeWork, change: SystemChange, begin: float) -> None:
+    """Disarm the rollback timer. Raise "ssh-lost" if it has fired while this host was suspended."""
+    await _remove_rollback_units(work)
+    if work.site.suspended_seconds(begin) and not why_not_activated_live(work) and await _has_rolled_back(work, change):
+        raise NodeFailedError("ssh-lost", f"{work.node}: its timer ended the trial while this host was suspended")
 
 
 async def _has_rolled_back(work: NodeWork, change: SystemChange) -> bool:
@@ -198,7 +206,7 @@ async def _forget_expired_trial(work: NodeWork, change: SystemChange) -> None:
     went_back = await _has_rolled_back(work, change)  # for an unreachable node, the steps wait
     if went_back and armed.result is not None:
         work.log("the node rolled back while no engine was running, so the new system will be tried again")
-        work.history.forget("arm", "test")
+        work.history.forget("arm", "test", "see-ssh", "disarm")
 
 
 async def _arm_rollback_timer(work: NodeWork, change: SystemChange) -> None:
