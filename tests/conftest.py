@@ -124,6 +124,7 @@ def private_directories(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     made = _unused.pop() if _unused else _new_directories()
     for variable, part in PRIVATE.items():
         monkeypatch.setenv(variable, f"{made.name}/{part}")
+    monkeypatch.setenv("PLASMATUI_SHARED", f"{made.name}/shared")  # other tests claim machines at the same addresses
     monkeypatch.setenv("PLASMATUI_SSH_CONFIG", "none")
     monkeypatch.setattr(connection, "LOGIN_UID", Path(os.devnull))
     monkeypatch.setattr(logouts, "OWN_CGROUP_PATH", Path(os.devnull))

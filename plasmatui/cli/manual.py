@@ -38,7 +38,7 @@ EXIT_CODES = (
 )
 ENVIRONMENT_VARIABLES = (
     ("PLASMATUI_INVENTORY", "the inventory when there is no -i"),
-    ("PLASMATUI_SHARED", "the directory for the sockets of shared engines. Default: /run/plasmatui"),
+    ("PLASMATUI_SHARED", "the directory for the sockets of shared engines, the same for all. Default: /run/plasmatui"),
     (
         "PLASMATUI_SSH_CONFIG",
         "ssh's configuration file, if the inventory has no ssh.config. With `none`, no file is read",

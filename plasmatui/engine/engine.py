@@ -51,9 +51,11 @@ from plasmatui.engine.process.engine_status import EngineDescription
 from plasmatui.engine.process.idleness import IdleTimer
 from plasmatui.engine.process.loop_meter import LoopMeter
 from plasmatui.engine.process.lost_journal import LostJournalNotice, describe_missing_journal
+from plasmatui.engine.process.machine_claims import MachineClaims
 from plasmatui.engine.process.memory_tuning import trim_memory_periodically
 from plasmatui.engine.process.metrics_port import MetricsPort
-from plasmatui.engine.process.other_engines import detect_other_engine, load_or_create_engine_id
+from plasmatui.engine.process.moved_site import record_site
+from plasmatui.engine.process.other_engines import OtherEngines, load_or_create_engine_id
 from plasmatui.engine.process.previous_engine import PreviousEngine
 from plasmatui.engine.process.process_setup import EngineStartError, notify_systemd, watchdog_interval
 from plasmatui.engine.process.suspension import SuspensionDetector
@@ -131,6 +133,7 @@ class Engine:
         numbers: LastJournalNumbers,
         idle_timeout: float | None,
         shared_store: EtcdClient | None = None,
+        claims: MachineClaims | None = None,
     ) -> None:
         self.stop_requested = asyncio.Event()
         self.stop_reason = ""
@@ -179,7 +182,11 @@ class Engine:
         self._monitored_time = MonitoredTime(self._memory, self._has_client_or_alert_channel)
         self.lost_journal = LostJournalNotice(paths, self._store)
         self._previous_engine = PreviousEngine(self._memory, self._consoles, self._store, journal, self._tasks.spawn)
+        self._other_engines = OtherEngines(
+            self._store, in_use, claims, lambda: self._previous_engine.leftover_consoles, self._on_machines_claimed
+        )
         self._notes_and_locks = NotesAndLocks(self._store, self._memory)
+        self._notes_and_locks.require_machines = self._other_engines.require_machines
         self._step_logs = StepLogs(paths.operations)
         self._recent_exchanges = RecentExchanges(paths, self._step_logs.add)
         self._recorder = JournalRecorder(
@@ -237,10 +244,10 @@ class Engine:
             self._store.cordoned_nodes,
             paths.jobs,
             InventoryChanges(paths.current, self.reload_inventory).apply,
-            self._notes_and_locks.describe_foreign_locks,
+            self._describe_locks_and_claims,
             self._suspension_detector.suspended_seconds_since,
             id_,
-            self._other_engine_warning,
+            self._other_engines.why_refused,
             self._coordinator,
             lambda node: self._store.states.get(node) or NodeState(node),
             identities=self._identity_reader,
@@ -381,7 +388,7 @@ class Engine:
         self._shared_socket = MultiUserSocket(paths, self._server)
         self._idle_timer = IdleTimer(
             idle_timeout,
-            lambda: self._consoles.keeps_engine_running or self._has_alert_channel(),
+            self._has_background_work,
             lambda: bool(self._server.clients or self._runner.running_numbers or self._store.pending_plans),
             self.stop,
         )
@@ -400,7 +407,7 @@ class Engine:
             loop_meter=self._loop_meter,
             idle_timer=self._idle_timer,
             coordinator=self._coordinator,
-            other_engine_warning=self._other_engine_warning,
+            other_engine_warning=lambda: self._other_engines.why_refused(in_use().nodes),
         )
 
     @classmethod
@@ -411,6 +418,7 @@ class Engine:
         backend: BackendFactory,
         *,
         idle: float | None = None,
+        claims: MachineClaims | None = None,
         before_serving: Callable[[Engine], None] = lambda _: None,
     ) -> Engine:
         """Create and start an engine.
@@ -419,6 +427,7 @@ class Engine:
             idle: stop after this many seconds without clients, 0 for never. With None, the default timeout is used,
                 except while consoles are recorded.
             backend: creates the connection to the hardware; tests pass one without devices.
+            claims: keep other engines of this host off the machines. The caller releases them.
             before_serving: called before the first client can connect.
 
         Raises:
@@ -437,7 +446,7 @@ class Engine:
         numbers.last_operation = max(numbers.last_operation, highest_on_disk)
         unfinished = await journal.read_unfinished_operations()
         in_use = with_router_addresses(with_entries_of_unfinished(without_sightings(inventory), unfinished))
-        engine = cls(paths, in_use, backend, journal, numbers, idle, shared_store)
+        engine = cls(paths, in_use, backend, journal, numbers, idle, shared_store, claims)
         engine._active_inventory.latest = engine._active_inventory.current if in_use == inventory else inventory
         journal.on_problem = engine._on_journal_problem
         if journal_loss:
@@ -456,6 +465,7 @@ class Engine:
         self._store.record_engine_start(__version__)
         self._store.restore_history(reversed(events), reversed(operations))
         await self._memory.load()
+        await self._claim_machines()
         await self._syslog_forwarder.set_server(self._active_inventory.current.policy.syslog)
         await self._rename_tracker.apply_renames(self._active_inventory.latest, self._active_inventory.current)
         self._previous_engine.restore()
@@ -629,7 +639,7 @@ class Engine:
         """Make all parts use a changed inventory."""
         await asyncio.to_thread(mask_all, inventory)
         self._known_machines.apply_inventory()
-        self._consoles.records_always = inventory.policy.consoles == "always"
+        await self._claim_machines()
         await self._backend.apply_inventory(inventory)
         await self._connections.apply_inventory(inventory)
         if await self._rename_tracker.apply_renames(self._active_inventory.latest, inventory):
@@ -733,14 +743,29 @@ class Engine:
         self._store.set_notice("shared store", text and f"the shared store cannot be used: {text}")
         self._runner.wake()
 
-    def _other_engine_warning(self) -> str:
-        """Return a warning if another engine seems to manage the same nodes without a shared store.
+    async def _claim_machines(self) -> None:
+        """Claim the inventory's machines, and note in the state which site they belong to."""
+        self._other_engines.apply_inventory(is_copy=await self.node_files.original_inventory_path() is not None)
+        self._apply_console_policy()
+        await asyncio.to_thread(record_site, self._paths, self._active_inventory.current)
 
-        Otherwise return an empty string.
-        """
-        if self._active_inventory.current.policy.shared is not None:
-            return ""
-        return detect_other_engine(self._store.states.values(), self._previous_engine.leftover_consoles)
+    def _apply_console_policy(self) -> None:
+        is_wanted = self._active_inventory.current.policy.consoles == "always"
+        self._consoles.records_always = is_wanted and self._other_engines.may_record_consoles
+
+    def _on_machines_claimed(self) -> None:
+        self._apply_console_policy()
+        if self._has_restored_state:
+            self._consoles.schedule_open_consoles_update()
+
+    def _describe_locks_and_claims(self, nodes: tuple[str, ...], origin: Origin) -> str:
+        """Another engine may have claimed the nodes of an unfinished operation while this one was down."""
+        return self._notes_and_locks.describe_foreign_locks(nodes, origin) or self._other_engines.describe_claims(nodes)
+
+    def _has_background_work(self) -> bool:
+        """Whether the engine is needed without a client. Its locks bind other engines only while it runs."""
+        has_lock = any(state.lock is not None for state in self._store.states.values())
+        return self._consoles.keeps_engine_running or self._has_alert_channel() or has_lock
 
     def _on_host_suspended(self, seconds: float) -> None:
         self._store.publish_note(f"this host was frozen for {seconds:.0f} s (suspended, paused, or its clock was set)")
@@ -811,7 +836,9 @@ class Engine:
         self._previous_engine.save_heartbeat()
         self._notes_and_locks.clear_unshared_lock_markers()
         self._store.set_notice("journal behind", self._journal.slow_write_warning)
-        self._store.set_notice("another engine", self._other_engine_warning())
+        self._store.set_notice("another engine", self._other_engines.describe_held_consoles())
+        if os.environ.get("NOTIFY_SOCKET"):  # a service takes over as soon as the other engine has ended
+            self._other_engines.claim_free_machines()
         self._store.set_notice("boot servers", boot_servers_notice(self._active_inventory.current))
         if self._active_inventory.has_new_addresses():
             self._tasks.spawn(self._active_inventory.apply_new_addresses(), "addresses from a router")

@@ -89,6 +89,7 @@ class RemoteCommands:
         if len(as_one_line(body.command)) > MAX_COMMAND_CHARS:
             raise ProblemError("too-large", f"the command has more than {MAX_COMMAND_CHARS} characters")
         await self._notes_and_locks.refresh_from_other_engines()
+        self._notes_and_locks.require_machines(session, nodes)
         self._notes_and_locks.refuse_if_locked(session, nodes, break_lock=body.break_lock)
         await asyncio.to_thread(importlib.import_module, "plasmatui.remote.hosts")
 

@@ -291,6 +291,11 @@ class EnginePaths:
         return self.state / "engine.id"
 
     @property
+    def site_record(self) -> Path:
+        """The inventory's path and machines, by which the state is found again after the site's folder has moved."""
+        return self.state / "site.json"
+
+    @property
     def journal(self) -> Path:
         return self.state / "journal.db"
 

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from plasmatui.cli.main import run
 from plasmatui.engine.engine import Engine
+from plasmatui.engine.process.machine_claims import MachineClaims
 from plasmatui.engine.process.process_setup import make_directories
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.words import Power
@@ -30,7 +31,12 @@ async def start(private_directories: Path) -> AsyncIterator[Start]:
     async with AsyncExitStack() as stack:
 
         async def make(
-            count: int = 3, *, inventory: Inventory | None = None, idle: float | None = None, on: tuple[str, ...] = ()
+            count: int = 3,
+            *,
+            inventory: Inventory | None = None,
+            idle: float | None = None,
+            on: tuple[str, ...] = (),
+            claims: MachineClaims | None = None,
         ) -> Running:
             inventory = inventory or rack(count, private_directories / "inventory.yaml")
             paths = engine_paths(inventory.path)
@@ -43,7 +49,7 @@ async def start(private_directories: Path) -> AsyncIterator[Start]:
                     made[-1].machines[node].power_is = Power.ON
                 return made[-1]
 
-            engine = await Engine.start(paths, inventory, backend, idle=idle)  # type: ignore[arg-type]
+            engine = await Engine.start(paths, inventory, backend, idle=idle, claims=claims)  # type: ignore[arg-type]
             running = Running(engine, made[0], paths)
             stack.push_async_callback(running.close)
             return running

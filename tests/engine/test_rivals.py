@@ -1,23 +1,30 @@
-"""Two engines on one rack: each says that there is another one, and their units on nodes have names of their own."""
+"""Two engines on one rack: only one changes machines, and their units on nodes have names of their own."""
 
 from __future__ import annotations
 
+import contextlib
+import dataclasses
 import socket
+from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 
 import msgspec
 import pytest
 
 from plasmatui.cli.engine import engine_status_lines
+from plasmatui.client.errors import EngineError
+from plasmatui.engine.process.machine_claims import MachineClaims
 from plasmatui.engine.process.other_engines import OTHER_ENGINE_WARNING, detect_other_engine, load_or_create_engine_id
+from plasmatui.inventory.inventory import Policy
 from plasmatui.model import wire
 from plasmatui.model.event import ConsoleChanged
 from plasmatui.model.node import ConsoleState, NodeState
 from plasmatui.model.operation import OperationRecord, PowerOrder
 from plasmatui.model.words import ConsoleStatus, PowerAction
-from tests.engine.conftest import Start, until
+from tests.engine.conftest import Running, Start, rack, until
 
 O, H, W, C = ConsoleStatus.OPEN, ConsoleStatus.HELD, ConsoleStatus.WAITING, ConsoleStatus.CLOSED  # noqa: E741
+POWER_ON = wire.StartOrder(PowerOrder(PowerAction.ON), ("n1",))
 
 
 @pytest.mark.parametrize(
@@ -54,8 +61,67 @@ async def test_status_screen_and_plan_say_so(start: Start) -> None:
         reply = await client.ask(wire.PlanOrder(PowerOrder(PowerAction.CYCLE), ("n1",)))
         assert isinstance(reply, wire.PlanReply)
         assert OTHER_ENGINE_WARNING in reply.plan.notes
+        with pytest.raises(EngineError, match="another host"):
+            await client.ask(POWER_ON)
+        await client.ask(wire.ConsoleReopen("n1", takeover=True))
         running.backend.tell("n1", ConsoleChanged(ConsoleState(O)))
         await until(lambda: changes[-1].standing is not None and OTHER_ENGINE_WARNING not in changes[-1].standing)
+        assert isinstance(await client.ask(POWER_ON), wire.OperationReply)
+
+
+@pytest.fixture
+def start_claiming(start: Start, private_directories: Path) -> Iterator[Callable[..., Awaitable[Running]]]:
+    """Starts an engine that claims its machines, for an inventory of this name."""
+    with contextlib.ExitStack() as stack:
+
+        def make(name: str, **changes: object) -> Awaitable[Running]:
+            inventory = dataclasses.replace(rack(2, private_directories / name), **changes)
+            return start(inventory=inventory, claims=stack.enter_context(contextlib.closing(MachineClaims())))
+
+        yield make
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        POWER_ON,
+        wire.PlanOrder(POWER_ON.order, ("n1",), to_start=True),
+        wire.LockNodes(("n1",), "hands inside"),
+        wire.ConsolePen("n1", take=True),
+        wire.ConsoleReopen("n1", takeover=True),
+        wire.RunCommand(("n1",), "true", 5.0),
+    ],
+    ids=lambda change: type(change).__name__,
+)
+async def test_a_second_engine_plans_but_changes_nothing(start_claiming, change) -> None:
+    first, second = [await start_claiming(name, policy=Policy(consoles="always")) for name in ("a.yaml", "b.yaml")]
+    async with await second.client() as client:
+        assert "has claimed n1," in (await client.ask(wire.PlanOrder(POWER_ON.order, ("n1",)))).plan.notes[0]
+        with pytest.raises(EngineError, match="has claimed n1,"):
+            await client.ask(change)
+    assert "has claimed n[1-2]," in second.engine.status().other_engine
+    assert (first.engine.status().idle_exit, second.engine.status().idle_exit > 0) == (0, True), "it records no console"
+    async with await first.client() as client:
+        assert isinstance(await client.ask(POWER_ON), wire.OperationReply)
+
+
+async def test_a_copy_that_only_plans_does_not_block_the_sites_engine(start_claiming, monkeypatch) -> None:
+    def original_of(inventory, _name):
+        return inventory.path.with_name("inventory.yaml") if inventory.path.name == "try.yaml" else None
+
+    monkeypatch.setattr("plasmatui.engine.identity.node_folder_mover.original_of", original_of)
+    async with await (await start_claiming("try.yaml")).client() as client:
+        await client.ask(wire.PlanOrder(POWER_ON.order, ("n1",)))
+    async with await (await start_claiming("inventory.yaml")).client() as client:
+        assert isinstance(await client.ask(POWER_ON), wire.OperationReply)
+
+
+async def test_an_engine_with_a_lock_does_not_stop_when_idle(start_claiming) -> None:
+    running = await start_claiming("a.yaml", policy=Policy(consoles="watched"))
+    assert running.engine.status().idle_exit
+    async with await running.client() as client:
+        await client.ask(wire.LockNodes(("n1",), "hands inside"))
+    assert not running.engine.status().idle_exit
 
 
 async def test_an_operation_bears_its_engines_id(start: Start) -> None:

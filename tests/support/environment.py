@@ -52,5 +52,6 @@ def reset() -> None:
     atexit.register(shutil.rmtree, home, ignore_errors=True)
 
     os.environ.update(kept, **FIXED, HOME=home, LOGNAME=user_name() or str(os.getuid()), XDG_CACHE_HOME=cache)
+    os.environ["PLASMATUI_SHARED"] = f"{home}/shared"  # other workers claim machines at the same addresses
     time.tzset()
     locale.setlocale(locale.LC_CTYPE, FIXED["LANG"])

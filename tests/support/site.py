@@ -244,6 +244,7 @@ class Site:
         self.directory = Path(self._temporary.name)
         self.env = {name: value for name, value in os.environ.items() if name not in _DROPPED}
         self.env |= {"PYTHONPATH": str(ROOT), "LC_ALL": "C.UTF-8"}
+        self.env["PLASMATUI_SHARED"] = str(self.directory / "shared")  # other racks have the same addresses
         for variable, part in DIRECTORIES.items():
             (self.directory / part).mkdir(mode=0o700)
             self.env[variable] = str(self.directory / part)

@@ -130,6 +130,8 @@ class OperationRequests:
             nodes = self._require_known_nodes(body.nodes)
             self._require_known_overrides(body.override)
             await self._notes_and_locks.refresh_from_other_engines()
+            if body.to_start and not session.read_only and session.role is not Role.VIEWER:
+                self._notes_and_locks.require_machines(session, nodes)
             shown = None if body.unattended else progress
             order = with_nix_path(body.order, session.nix_path)
             read_only = session.read_only or session.role is Role.VIEWER
@@ -174,6 +176,7 @@ class OperationRequests:
         nodes = self._require_known_nodes(body.nodes)
         override = self._validate_overrides(body)
         await self._notes_and_locks.refresh_from_other_engines()
+        self._notes_and_locks.require_machines(session, nodes)
         self._notes_and_locks.refuse_if_locked(session, nodes, break_lock=body.break_lock)
         await self._move_folders_and_save_host_keys(body.order, nodes)
         order = with_nix_path(body.order, session.nix_path, planned=body.order)
@@ -308,6 +311,7 @@ class OperationRequests:
             raise ProblemError("refused", f"operation {body.number} has no failed node to retry")
         nodes = self._require_known_nodes(tuple(node.node for node in failed))
         await self._notes_and_locks.refresh_from_other_engines()
+        self._notes_and_locks.require_machines(session, nodes)
         self._notes_and_locks.refuse_if_locked(session, nodes, break_lock=body.break_lock)
         await self._move_folders_and_save_host_keys(order, nodes)
         order = with_flake(order, flake_of(body.planned))  # the flake may have been fixed since the first try

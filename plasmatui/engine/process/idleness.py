@@ -20,7 +20,7 @@ class IdleTimer:
     Args:
         requested_timeout: requested limit in seconds, 0 for never. With None, `DEFAULT_IDLE_TIMEOUT` is used, except
             while there is background work.
-        has_background_work: whether consoles are recorded, or the site is monitored.
+        has_background_work: whether consoles are recorded, the site is monitored, or a node is locked.
         is_busy: whether a client is connected or an operation runs.
         stop: ends the engine, with the reason.
     """

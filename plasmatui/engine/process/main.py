@@ -18,7 +18,9 @@ from plasmatui.engine.engine import Engine
 from plasmatui.engine.hardware_backend import make_devices
 from plasmatui.engine.process.crash_files import install_crash_handlers, log_task_stacks, write_crash_file
 from plasmatui.engine.process.inventory_lock import InventoryLock
+from plasmatui.engine.process.machine_claims import MachineClaims
 from plasmatui.engine.process.memory_tuning import tune_heap_and_gc
+from plasmatui.engine.process.moved_site import take_over_moved_state
 from plasmatui.engine.process.process_setup import (
     EngineAlreadyRunningError,
     EngineStartError,
@@ -60,6 +62,7 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
         idle: see `Engine.start`.
     """
     try:
+        take_over_moved_state(paths)
         make_directories(paths)
         lock = InventoryLock(paths)
     except EngineAlreadyRunningError as error:  # the log is the other engine's
@@ -68,7 +71,7 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
         _print_error(str(error), EXIT_FAILED)
         await FailedStartHook(paths).notify_failed_start(str(error))
         return EXIT_FAILED
-    tasks = BackgroundTasks()
+    tasks, claims = BackgroundTasks(), MachineClaims()
     tasks.spawn(import_remaining_modules(), "load the rest")
     try:
         set_up_log(paths.log)
@@ -82,7 +85,7 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
             if inventory.policy.access is not None:
                 check_shared(paths.shared.parent)  # before any BMC has a session of an engine that may not be
             engine = await Engine.start(
-                paths, inventory, make_devices, idle=idle, before_serving=_install_signal_handlers
+                paths, inventory, make_devices, idle=idle, claims=claims, before_serving=_install_signal_handlers
             )
         except (InventoryError, OSError) as error:
             return await _fail_to_start(paths, str(error), EXIT_USAGE)
@@ -99,6 +102,7 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
         return EXIT_OK
     finally:
         await tasks.cancel_all()
+        claims.close()
         lock.release()
 
 

@@ -1,4 +1,4 @@
-"""Detects a second, uncoordinated engine on the same nodes.
+"""Keeps two uncoordinated engines from changing the same machines.
 
 It also gives each engine an id that keeps their systemd unit names apart.
 """
@@ -9,9 +9,14 @@ import contextlib
 import os
 import secrets
 import socket
-from collections.abc import Iterable, Set
+from collections.abc import Callable, Iterable, Set
 from pathlib import Path
 
+from plasmatui.engine.interfaces import ProblemError
+from plasmatui.engine.process.machine_claims import MachineClaims
+from plasmatui.engine.server.session import Session
+from plasmatui.engine.state.store import Store
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import ConsoleStatus
 
@@ -20,9 +25,10 @@ MIN_HELD_CONSOLE_FRACTION = 0.8
 so many."""
 
 OTHER_ENGINE_WARNING = (
-    "another client holds nearly every serial console. A second engine may be using this rack, from another host or "
-    "with a copy of the inventory. Two engines do not see each other's operations and locks, and may take two voters "
-    "down at once. Stop one of them (plasmatui engine stop) and share the other, or set policy.shared"
+    "another client holds nearly every serial console, so an engine on another host may be using this rack. Two "
+    "engines do not see each other's operations and locks, so this one changes no machine. Stop the other one "
+    "(plasmatui engine stop), or set policy.shared. If a console server such as conserver holds them, name it in "
+    "bmc_defaults.console, or set that to none"
 )
 
 _OPEN_OR_OPENING_CONSOLE_STATUSES = (
@@ -31,6 +37,87 @@ _OPEN_OR_OPENING_CONSOLE_STATUSES = (
     ConsoleStatus.CONNECTING,
     ConsoleStatus.WAITING,
 )
+
+
+class OtherEngines:
+    """Says whether another engine has the machines: by its claims on this host, and by the consoles across hosts.
+
+    Engines with `policy.shared` agree through their store, so they are never refused.
+
+    Args:
+        claims: None for an engine that claims nothing.
+        own_consoles: returns those that a BMC still holds for our previous engine process.
+        on_claimed: called when `may_record_consoles` may have changed.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        inventory: Callable[[], Inventory],
+        claims: MachineClaims | None,
+        own_consoles: Callable[[], Set[str]],
+        on_claimed: Callable[[], None],
+    ) -> None:
+        self._store = store
+        self._inventory = inventory
+        self._claims = claims
+        self._own_consoles = own_consoles
+        self._on_claimed = on_claimed
+
+    @property
+    def may_record_consoles(self) -> bool:
+        """Whether this engine does more than look. A BMC gives its console to only one client."""
+        return self._claims is None or self._claims.has_any or self._is_coordinated
+
+    def apply_inventory(self, *, is_copy: bool) -> None:
+        """Claim the machines that are free. A copy that tries out an edit claims them only with its first change."""
+        if self._claims is not None:
+            self._claims.apply_inventory(self._inventory())
+            if not is_copy or self._claims.has_any:
+                self.claim_free_machines()
+
+    def claim_free_machines(self) -> None:
+        if self._claims is not None:
+            had_any = self._claims.has_any
+            self._claims.claim(self._inventory().nodes)
+            if self._claims.has_any != had_any:
+                self._on_claimed()
+
+    def describe_claims(self, nodes: Iterable[str]) -> str:
+        """Return which other engine on this host has claimed some of `nodes`, or ""."""
+        return "" if self._claims is None or self._is_coordinated else self._claims.describe_foreign_claims(nodes)
+
+    def describe_held_consoles(self) -> str:
+        """Return `OTHER_ENGINE_WARNING` if the consoles show an engine on another host, or ""."""
+        return "" if self._is_coordinated else detect_other_engine(self._store.states.values(), self._own_consoles())
+
+    def why_refused(self, nodes: Iterable[str]) -> str:
+        """Return why this engine may not change `nodes`, or ""."""
+        return self.describe_claims(nodes) or self.describe_held_consoles()
+
+    def require_machines(self, session: Session, nodes: tuple[str, ...], *, is_for_console: bool = False) -> None:
+        """Claim `nodes` before a change, or audit a refusal.
+
+        Args:
+            is_for_console: consoles that another client holds are no reason, since a person may take them over.
+
+        Raises:
+            ProblemError: "refused": another engine has one of them.
+        """
+        reason = self.describe_claims(nodes) or ("" if is_for_console else self.describe_held_consoles())
+        if not reason:
+            self.claim_free_machines()
+            reason = self.describe_claims(nodes)  # two engines may have found them free
+        if reason:
+            for node in nodes:
+                self._store.audit(
+                    session.id.user, node, "an action on it", "refused: another engine has it", origin=session.id.origin
+                )
+            raise ProblemError("refused", reason)
+
+    @property
+    def _is_coordinated(self) -> bool:
+        return self._inventory().policy.shared is not None
 
 
 def detect_other_engine(states: Iterable[NodeState], own: Set[str]) -> str:

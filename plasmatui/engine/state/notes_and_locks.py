@@ -50,12 +50,14 @@ class NotesAndLocks:
     Attributes:
         coordinator: shares notes and locks with other engines.
         fence_node: makes a node refuse commands whose fencing token is lower than the given one.
+        require_machines: see `OtherEngines.require_machines`.
         operations_on_nodes: see `Runner.operations_on`.
     """
 
     def __init__(self, store: Store, memory: JournalKeyValueStore) -> None:
         self.coordinator: Coordinator = SingleEngineCoordinator()
         self.fence_node: Callable[[str, int], Awaitable[None]] | None = None
+        self.require_machines: Callable[..., None] = lambda *_, **__: None
         self.operations_on_nodes: Callable[[tuple[str, ...]], dict[tuple[int, str, bool], list[str]]] = lambda _: {}
         self._store = store
         self._memory = memory
@@ -214,6 +216,7 @@ class NotesAndLocks:
         if body.until and body.until <= time.time():
             raise ProblemError("bad-input", "the end of the lock (--until) must be in the future")
         await self.refresh_from_other_engines()
+        self.require_machines(session, nodes)  # the other engine would ignore the lock
         self.refuse_if_locked(session, nodes)
         origin = session.id.origin
         lock = NodeLock(clean_line(session.id.user), origin.uid, reason, time.time(), body.until, origin.login)

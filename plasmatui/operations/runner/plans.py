@@ -115,7 +115,7 @@ async def _make_plan(
         plans, boot_notes = await kind.preflight(order, plans, site)
     plans = await with_hazard_notes(plans, kind, site)
     disturbed = _disrupted_nodes(plans)
-    other = site.other_engine_warning() if disturbed or kind.powers_on else ""
+    other = site.other_engine_warning(nodes)
     notes: tuple[str, ...] = (other,) if other else ()
     notes += boot_notes
     notes += (unlocked,) if unlocked else ()

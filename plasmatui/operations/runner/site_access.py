@@ -79,7 +79,7 @@ class SiteAccess:
         suspended_seconds: returns for how many seconds this host was suspended, paused or stopped since a Unix
             time.
         engine_id: the engine's id, "" for none.
-        other_engine_warning: returns why another engine seems to work on these machines, "" if none does.
+        other_engine_warning: returns why another engine keeps this one from changing these nodes, "" if none does.
         coordinator: shares with engines on other hosts what each does to these machines.
         state: returns what the engine knows about a node now, its facts included.
         services, raft_groups: a node's services and the raft groups, as they were last checked.
@@ -114,7 +114,7 @@ class SiteAccess:
     describe_locks: Callable[[tuple[str, ...], Origin], str] = lambda _, __: ""
     suspended_seconds: Callable[[float], float] = lambda _: 0.0
     engine_id: str = ""
-    other_engine_warning: Callable[[], str] = lambda: ""
+    other_engine_warning: Callable[[tuple[str, ...]], str] = lambda _: ""
     coordinator: Coordinator = field(default_factory=SingleEngineCoordinator)
     state: Callable[[str], NodeState] = NodeState
     identities: Identities = field(default_factory=NoIdentities)
