@@ -8,6 +8,8 @@ import os
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
+_MAX_FILE_CHARS = 1 << 20
+
 
 def write_atomic(path: Path, data: bytes | Iterable[bytes], mode: int = 0o600, *, durable: bool = True) -> None:
     """Replace a file, or create it. `durable`: wait for the disk, which a cache need not. Raises OSError."""
@@ -85,6 +87,17 @@ def change_stamp_of(path: Path) -> tuple[int, int, int] | None:
     except OSError:
         return None
     return info.st_mtime_ns, info.st_size, info.st_ino
+
+
+def read_text_or_empty(path: Path) -> str:
+    """Return the exact text of a small file, or "" if it cannot be read."""
+    try:
+        if not path.is_file():  # a pipe would block
+            return ""
+        with path.open(encoding="utf-8", errors="surrogateescape", newline="") as file:
+            return file.read(_MAX_FILE_CHARS)
+    except OSError:
+        return ""
 
 
 def _temporary_path_beside(path: Path) -> Path:

@@ -13,12 +13,13 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from plasmatui.base.files import read_text_or_empty
 from plasmatui.flake.console_password import CONSOLE_HASH_FILE
 from plasmatui.flake.generated_json import GenerationRecord, read_generation_record
 from plasmatui.flake.user_flake import FLEET_FILE, convert_old_flake_nix
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import Machine, identify, machines_of
-from plasmatui.pxe.render.kept_defaults import KeptDefaults, read_text_or_empty
+from plasmatui.pxe.render.kept_defaults import KeptDefaults
 from plasmatui.pxe.render.quoting import GENERATED_MARKER
 
 FALLBACK_NIXOS_RELEASE = "26.11"

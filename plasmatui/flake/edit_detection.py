@@ -8,11 +8,11 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.files import read_text_or_empty
 from plasmatui.flake.deployed_settings import PLANNED_LAYOUT_MARKER, STATE_VERSION_RE, has_generated_header
 from plasmatui.flake.generated_json import read_generation_record
 from plasmatui.flake.git import earlier_texts
 from plasmatui.flake.user_flake import GENERATED_HEADER_RE
-from plasmatui.pxe.render.kept_defaults import read_text_or_empty
 
 _NIX_TOKEN_RE: Final = re.compile(
     r"""(?P<comment> \#[^\n]* )

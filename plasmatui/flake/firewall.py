@@ -9,6 +9,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.files import read_text_or_empty
 from plasmatui.base.routing import is_loopback, source_ipv4_towards
 from plasmatui.flake.boot_network import with_recorded_network
 from plasmatui.flake.deployed_settings import has_generated_header, is_generated_flake, read_deployed_flake
@@ -21,7 +22,6 @@ from plasmatui.pxe.render.kept_defaults import (
     find_kept_defaults,
     firewall_openings_of,
     has_adopted_default,
-    read_text_or_empty,
 )
 
 _COMMENT_RE: Final = re.compile(r"#.*")

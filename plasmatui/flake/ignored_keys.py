@@ -9,6 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.files import read_text_or_empty
 from plasmatui.flake.deployed_settings import is_generated_flake
 from plasmatui.inventory.builtin import with_card
 from plasmatui.inventory.checks import Check, Gathered, place_of
@@ -18,7 +19,6 @@ from plasmatui.inventory.machines import BootWay, Links, SshEntry
 from plasmatui.inventory.source import Places
 from plasmatui.pxe.addresses import is_own_dhcp_server, provisioning_address
 from plasmatui.pxe.render.ipxe import RESCUE_PROFILE
-from plasmatui.pxe.render.kept_defaults import read_text_or_empty
 
 _PROFILE_KEYS: Final = frozenset(("disk_layout", "disk_unlock", "build"))
 _ENCRYPTION_RE: Final = re.compile(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from pathlib import Path
 
+from plasmatui.base.files import read_text_or_empty
 from plasmatui.flake.edit_detection import GeneratedFileState, state_of
 from plasmatui.flake.generated_json import read_generation_record
 from plasmatui.flake.regeneration import (
@@ -16,7 +17,6 @@ from plasmatui.flake.regeneration import (
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.pxe.render.files import WriteResult, rendered_paths_in, write_rendered_files
-from plasmatui.pxe.render.kept_defaults import read_text_or_empty
 from plasmatui.pxe.render.output import RenderedFile
 
 

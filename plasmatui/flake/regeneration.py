@@ -10,7 +10,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.files import write_atomic
+from plasmatui.base.files import read_text_or_empty, write_atomic
 from plasmatui.flake import node_configs
 from plasmatui.flake.boot_network import boot_network_of, describe_network_differences, with_recorded_network
 from plasmatui.flake.console_password import CONSOLE_HASH_FILE
@@ -47,7 +47,7 @@ from plasmatui.inventory.renames import machines_of, new_names
 from plasmatui.model.node_entry import Node
 from plasmatui.model.system import EditConflictError
 from plasmatui.pxe.render.files import WriteError, rendered_paths_in, write_rendered_files
-from plasmatui.pxe.render.kept_defaults import find_kept_defaults, read_text_or_empty
+from plasmatui.pxe.render.kept_defaults import find_kept_defaults
 from plasmatui.pxe.render.output import RenderedFile
 from plasmatui.text import clean_line
 from plasmatui.units import join_first_few

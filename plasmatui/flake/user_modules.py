@@ -8,14 +8,13 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.files import write_atomic
+from plasmatui.base.files import read_text_or_empty, write_atomic
 from plasmatui.flake.deployed_settings import is_generated_flake
 from plasmatui.flake.user_flake import FLEET_FILE
 from plasmatui.inventory.checks import Check, place_of
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.source import Places
-from plasmatui.pxe.render.kept_defaults import read_text_or_empty
 from plasmatui.text import clean_line
 from plasmatui.units import join_first_few
 

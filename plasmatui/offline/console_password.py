@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from typing import Final
 
+from plasmatui.base.files import read_text_or_empty
 from plasmatui.flake.console_password import CONSOLE_HASH_FILE, hash_password, is_our_hash, read_password
 from plasmatui.inventory.checks import Check, place_of
 from plasmatui.inventory.fields import Problems
@@ -12,7 +13,6 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import console_password_file
 from plasmatui.inventory.secrets import SecretError
 from plasmatui.inventory.source import Places
-from plasmatui.pxe.render.kept_defaults import read_text_or_empty
 
 
 def _password_problem(inventory: Inventory) -> str:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from plasmatui.base import process
-from plasmatui.base.files import write_atomic
+from plasmatui.base.files import read_text_or_empty, write_atomic
 from plasmatui.certs.sshkeys import login_keys
 from plasmatui.flake.console_password import CONSOLE_HASH_FILE, hash_password, read_password
 from plasmatui.flake.deployed_settings import is_generated_flake
@@ -34,7 +34,7 @@ from plasmatui.nix.disks.disks import (
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there, make_private
 from plasmatui.pxe.render.files import RENDER_MANIFEST_FILE, WriteError
-from plasmatui.pxe.render.kept_defaults import find_kept_defaults, kept_flake_default_notices, read_text_or_empty
+from plasmatui.pxe.render.kept_defaults import find_kept_defaults, kept_flake_default_notices
 from plasmatui.pxe.render.rendering import read_for_flake
 from plasmatui.setup.files import SetupFiles
 from plasmatui.text import clean_line

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui import units
+from plasmatui.base.files import read_text_or_empty
 from plasmatui.engine.identity.folder_move_decisions import NodeDirectory, decide_moves
 from plasmatui.flake.deployed_settings import has_generated_header, machine_of_configuration
 from plasmatui.flake.generated_json import RECORD_FILE
@@ -24,7 +25,6 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import Machine, machine_of
 from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.paths import make_directory
-from plasmatui.pxe.render.kept_defaults import read_text_or_empty
 
 _FILE_FINGERPRINT_PREFIX: Final = "file:"
 """Prefix that marks the fingerprint of a single file, as opposed to a whole folder."""

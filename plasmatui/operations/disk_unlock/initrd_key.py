@@ -12,6 +12,7 @@ import asyncio
 import posixpath
 from pathlib import Path
 
+from plasmatui.base.files import read_text_or_empty
 from plasmatui.inventory import initrd
 from plasmatui.model.command import CommandFailedError
 from plasmatui.model.step import Effect, Fact, Step
@@ -101,7 +102,6 @@ async def _warn_if_key_differs(work: NodeWork) -> None:
     The node's key is kept, because another management host may trust it.
     """
     from plasmatui.nix.age_recipients import ssh_public_key_of
-    from plasmatui.pxe.render.kept_defaults import read_text_or_empty
 
     file = Path(work.site.inventory().secrets, work.node, initrd.HOST_KEY)
     ours = ssh_public_key_of((await asyncio.to_thread(read_text_or_empty, file)).encode(errors="replace"))

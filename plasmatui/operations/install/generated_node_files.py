@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 from pathlib import Path
 
+from plasmatui.base.files import read_text_or_empty
 from plasmatui.flake.deployed_settings import layouts_in
 from plasmatui.flake.edit_detection import CONFLICT_ADVICE, GeneratedFileState, conflict_message, state_of
 from plasmatui.flake.regeneration import render_flake_files, uses_generated_flake
@@ -26,7 +27,6 @@ from plasmatui.operations.runner.flake_locking import (
 from plasmatui.operations.runner.flake_regeneration import regenerate_flake
 from plasmatui.operations.runner.local_jobs import last_job_argv
 from plasmatui.operations.runner.node_work import NodeWork
-from plasmatui.pxe.render.kept_defaults import read_text_or_empty
 from plasmatui.pxe.render.quoting import UnquotableTextError
 from plasmatui.pxe.render.site import SiteError
 

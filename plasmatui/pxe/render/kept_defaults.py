@@ -13,6 +13,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.files import read_text_or_empty
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.inventory.disk_layouts import layout_of
@@ -43,7 +44,6 @@ _AUTHORITATIVE_RE: Final = re.compile(
 _PROXY_PASS_RE: Final = re.compile(r"\bproxy_pass\b|\bproxyPass\b")
 _SERVICE_MODULE_RE: Final = re.compile(r'lib\.optionalAttrs \(options\.services \? "([^"]+)"\)')
 _LUKS_LAYOUT_FILE: Final = "disko/luks.nix"
-_MAX_FILE_CHARS: Final = 1 << 20
 
 
 @dataclass(frozen=True)
@@ -227,17 +227,6 @@ def kept_flake_default_notices(inventory: Inventory, kept: KeptDefaults) -> Iter
             f"the disk of {fold([node.name for node in locked if node.profile == profile])} is unlocked on the console"
         )
         yield KeptDefaultNotice(("flake",), old, f"profiles.{profile}.disk_unlock", "ssh", "reboots need nobody")
-
-
-def read_text_or_empty(path: Path) -> str:
-    """Return the exact text of a deployed file, or "" if it cannot be read."""
-    try:
-        if not path.is_file():  # a pipe would block
-            return ""
-        with path.open(encoding="utf-8", errors="surrogateescape", newline="") as file:
-            return file.read(_MAX_FILE_CHARS)
-    except OSError:
-        return ""
 
 
 def _read_rendered_texts(directories: Iterable[Path], place: str, path: str) -> list[str]:
