@@ -16,13 +16,13 @@ from typing import Final
 
 from msgspec import structs
 
+from plasmatui.flake.defaults_line import NewerDefault, has_adopted_default
 from plasmatui.flake.deployed_settings import read_deployed_flake
 from plasmatui.flake.generated_json import BootNetwork, read_generation_record, write_generation_record
 from plasmatui.inventory.inventory import Inventory, Network
 from plasmatui.inventory.machines import BootWay
 from plasmatui.pxe.builtin.router_assigned_addresses import without_sightings
 from plasmatui.pxe.builtin.status import DhcpMode, last_status
-from plasmatui.pxe.render.kept_defaults import DEFAULTS_LINE, STATIC_ADDRESS_FLAG
 
 _STATIC_NETWORK_UNIT_RE: Final = re.compile(r'(?s)UseDNS = (\w+);\s*AllowList = "([\d.]+)"(.*?)(?:"\d\d-|networking\.)')
 _FIREWALL_SOURCE_RE: Final = re.compile(r"ip saddr \{ ([\d./]+)")
@@ -144,7 +144,7 @@ def _was_proxy(inventory: Inventory, flake: Path, texts: dict[str, str]) -> bool
         return False
     installed_without_address = any(
         node.provisioning_ip
-        and f"{DEFAULTS_LINE} {STATIC_ADDRESS_FLAG}" in texts[node.name]
+        and has_adopted_default(NewerDefault.STATIC_ADDRESS, texts[node.name])
         and (flake / "nodes" / node.name / "hardware.nix").exists()
         for node in nodes
     )

@@ -12,17 +12,13 @@ from typing import Final
 from plasmatui.base.files import read_text_or_empty
 from plasmatui.base.routing import is_loopback, source_ipv4_towards
 from plasmatui.flake.boot_network import with_recorded_network
+from plasmatui.flake.defaults_line import NewerDefault, has_adopted_default
 from plasmatui.flake.deployed_settings import has_generated_header, is_generated_flake, read_deployed_flake
 from plasmatui.flake.generated_json import read_generation_record
 from plasmatui.flake.node_configs import configurable_nodes, nftables_rule_of, services_of
+from plasmatui.flake.pending_choices import FIREWALL_CHOICE, pending_flake_choices
 from plasmatui.inventory.inventory import Inventory, Service
-from plasmatui.inventory.openings import client_ports, is_store, service_address
-from plasmatui.pxe.render.kept_defaults import (
-    ISOLATION_FLAG,
-    find_kept_defaults,
-    firewall_openings_of,
-    has_adopted_default,
-)
+from plasmatui.inventory.openings import client_ports, is_store, openings_of, service_address
 
 _COMMENT_RE: Final = re.compile(r"#.*")
 _OPENS_ALL_PORTS_RE: Final = re.compile(r"trustedInterfaces|firewall\.enable\s*=[^;]*\bfalse")
@@ -40,9 +36,7 @@ class GeneratedFirewall:
         self.inventory = with_recorded_network(inventory, flake)
         self._flake = flake
         self._recorded_hosts = read_generation_record(flake).management_hosts
-        self.openings = firewall_openings_of(
-            self.inventory, find_kept_defaults(self.inventory, [flake]), self._recorded_hosts
-        )
+        self.openings = openings_of(self.inventory, self._recorded_hosts)
         self.services = {
             node.name: services
             for node in configurable_nodes(inventory)
@@ -106,7 +100,7 @@ class GeneratedFirewall:
             text = deployed.configuration_by_node.get(folders[node], "")
             is_installed = node in installed or folders[node] in deployed.installed_layout_by_node
             has_store = any(re.search(rf"dport .*\b{store.port}\b", text) for store in stores)
-            if is_installed and has_store and has_adopted_default(ISOLATION_FLAG, text):
+            if is_installed and has_store and has_adopted_default(NewerDefault.ISOLATION, text):
                 return False
             if stores and any(nftables_rule_of(opening) not in text for opening in self.openings.of(services)):
                 rules_change = True
@@ -124,8 +118,8 @@ class GeneratedFirewall:
 
 
 def generated_firewall(inventory: Inventory) -> GeneratedFirewall | None:
-    """Return the firewall of the inventory's flake, or None unless plasmatui has generated that flake."""
+    """Return the firewall of the inventory's flake, or None unless plasmatui generates it and knows its rules."""
     flake = inventory.flake_directory
-    if flake is None or not is_generated_flake(flake):
+    if flake is None or not is_generated_flake(flake) or FIREWALL_CHOICE in pending_flake_choices(inventory, ()):
         return None
     return GeneratedFirewall(inventory, flake)

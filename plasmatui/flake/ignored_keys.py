@@ -81,6 +81,8 @@ class IgnoredKeyFinder:
             "bond": links.bond,
             "vlans": links.vlans,
             "interfaces": name in inventory.interfaces,
+            "render": name in inventory.node_render,
+            "encrypt_data_disks": name in inventory.encrypt_data_disks,
         }
         if profile.install is not None:
             answers = re.sub(
@@ -114,6 +116,8 @@ class IgnoredKeyFinder:
         elif self._has_generated_flake:
             if profile.disk_unlock and profile.disk_layout != "luks":
                 yield IgnoredKey("disk_unlock", "the profile's disk_layout is not luks", is_profile_key=True)
+            if any(inventory.encrypt_data_disks.get(name, {}).values()) and profile.disk_layout != "luks":
+                yield IgnoredKey("encrypt_data_disks", "the profile's disk_layout is not luks", is_harmful=True)
             address = node.production_ip if "production" not in inventory.networks else ""
             if (
                 address

@@ -6,12 +6,13 @@ Only data from the inventory is rendered. The site's own files are included if t
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from ipaddress import IPv4Address
 from pathlib import Path
 
 from plasmatui.flake.boot_network import with_recorded_network
 from plasmatui.flake.console_password import SALT_PREFIX
+from plasmatui.flake.defaults_line import NewerDefault, format_defaults_line
 from plasmatui.flake.deployed_settings import (
     DEFAULT_FLAKE_INPUTS,
     PLANNED_LAYOUT_MARKER,
@@ -23,6 +24,7 @@ from plasmatui.flake.deployed_settings import (
 from plasmatui.flake.generated_json import read_generation_record
 from plasmatui.flake.node_disks import installed_layout, name_of_layout, wanted_layout
 from plasmatui.flake.node_networks import networkd_units
+from plasmatui.flake.old_defaults import OldFlakeDefaults, find_old_flake_defaults
 from plasmatui.flake.user_flake import FLEET_FILE
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVICES
@@ -30,20 +32,11 @@ from plasmatui.inventory.disk_layouts import host_id, layout_of, misfit
 from plasmatui.inventory.interfaces import has_address
 from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service
 from plasmatui.inventory.machines import SshEntry
-from plasmatui.inventory.openings import Opening, Openings
+from plasmatui.inventory.openings import Opening, Openings, openings_of
 from plasmatui.model.node_entry import Node
 from plasmatui.nix.disks.disks import BY_ID_PREFIX
+from plasmatui.pxe.addresses import static_address_of
 from plasmatui.pxe.render.ipxe import RESCUE_PROFILE
-from plasmatui.pxe.render.kept_defaults import (
-    DEFAULTS_LINE,
-    SSH_UNLOCK_FLAG,
-    KeptDefaults,
-    adopted_node_defaults,
-    adopted_site_defaults,
-    configured_static_address,
-    find_kept_defaults,
-    firewall_openings_of,
-)
 from plasmatui.pxe.render.kernel_arguments import console_arguments
 from plasmatui.pxe.render.nix_values import NixValue, to_nix
 from plasmatui.pxe.render.quoting import NIX, Quoted, generated_header, render_template
@@ -71,16 +64,17 @@ def configurable_nodes(inventory: Inventory) -> tuple[Node, ...]:
 
 def render_flake(
     inventory: Inventory,
-    kept: KeptDefaults | None = None,
+    replaced: Sequence[Path] = (),
     installed: Mapping[str, str] | None = None,
     new_directory: Path | None = None,
     observed_hosts: tuple[IPv4Address, ...] = (),
 ) -> dict[str, str]:
     """Render the flake, and return the text of each file by its path.
 
-    Without `kept`, the files keep the defaults of the inventory's existing flake.
+    Before they are written, `pending_flake_choices` must be settled.
 
     Args:
+        replaced: directories that may have the existing flake; see `find_replaced_flake`.
         installed: the `disko.nix` of nodes that are installed with it, whatever the deployed flake has; "" for the
             layout of the inventory.
         new_directory: the directory of a flake that the inventory does not name yet.
@@ -89,8 +83,8 @@ def render_flake(
     Raises:
         SiteError: the nodes would lose the addresses that the built-in servers gave them.
     """
-    kept, installed = kept or find_kept_defaults(inventory, ()), installed or {}
-    directory = find_replaced_flake(inventory, kept) or new_directory
+    old, installed = find_old_flake_defaults(inventory, replaced), installed or {}
+    directory = find_replaced_flake(inventory, replaced) or new_directory
     inventory = with_recorded_network(inventory, directory)
     require_builtin_address(inventory.pxe)
     nodes = configurable_nodes(inventory)
@@ -104,20 +98,18 @@ def render_flake(
         "systems": _non_x86_systems(inventory, nodes),
         "consoles": {profile: _image_consoles(inventory, profile) for profile in profiles},
     }
-    adopted = " ".join(adopted_site_defaults(inventory, kept))
-    defaults = f"{DEFAULTS_LINE} {adopted}\n" if adopted else ""
     files = {
         "flake.nix": deployed.flake_nix
         or render_template(NIX, "flake.nix.j2", _TEMPLATES_DIRECTORY, inputs=DEFAULT_FLAKE_INPUTS),
         FLEET_FILE: render_template(
             NIX, "fleet.nix.j2", _TEMPLATES_DIRECTORY, header=header_comment, profiles=profiles
         ),
-        "inventory.nix": f"{header_comment}{defaults}{to_nix(lists)}\n",
+        "inventory.nix": f"{header_comment}{_site_defaults_line(inventory, old)}{to_nix(lists)}\n",
     }
     # A node that has left the inventory may come back with its disks as they are.
     layouts = dict(deployed.installed_layout_by_node)
     recorded_hosts = read_generation_record(directory).management_hosts if directory else ()
-    openings = firewall_openings_of(inventory, kept, recorded_hosts or observed_hosts)
+    openings = openings_of(inventory, recorded_hosts or observed_hosts)
     for node in nodes:
         mark = "" if node.name in installed else PLANNED_LAYOUT_MARKER
         layout_as_installed = installed_layout(
@@ -125,7 +117,7 @@ def render_flake(
         )
         layouts[node.name] = layout_as_installed or header_comment + mark + wanted_layout(inventory, node)
         configuration = _render_configuration(
-            inventory, node, layouts[node.name], deployed, kept, openings, folder_name=folders[node.name]
+            inventory, node, layouts[node.name], deployed, old, openings, folder_name=folders[node.name]
         )
         files[f"nodes/{node.name}/configuration.nix"] = configuration
     files |= {f"nodes/{name}/disko.nix": text for name, text in layouts.items()}
@@ -134,7 +126,7 @@ def render_flake(
             files[path] = deployed.imported_layout_files.get(path) or header_comment + (
                 _TEMPLATES_DIRECTORY / path
             ).read_text("utf-8")
-    if any(_unlocks_over_ssh(inventory, node, layouts[node.name], kept) for node in nodes):
+    if any(_unlocks_over_ssh(inventory, node, layouts[node.name]) for node in nodes):
         files["unlock/default.nix"] = render_template(
             NIX, "unlock/default.nix.j2", _TEMPLATES_DIRECTORY, header=header_comment, initrd=initrd
         )
@@ -190,17 +182,47 @@ def _ssh_ports(inventory: Inventory, node: Node) -> list[int]:
     return sorted({ssh_entry.port or default_port} if is_direct else {ssh_entry.port or default_port, default_port})
 
 
-def _unlocks_over_ssh(inventory: Inventory, node: Node, disko: str, kept: KeptDefaults) -> bool:
+def _unlocks_over_ssh(inventory: Inventory, node: Node, disko: str) -> bool:
     """Whether a node's initrd runs sshd. Its host key comes from the inventory's `secrets`."""
-    has_keys = bool(inventory.secrets or initrd.chosen_unlock(inventory, node))
-    return (
-        name_of_layout(disko) == "luks" and has_keys and SSH_UNLOCK_FLAG in adopted_node_defaults(inventory, node, kept)
+    default = initrd.OVER_SSH if inventory.secrets else initrd.ON_CONSOLE
+    return name_of_layout(disko) == "luks" and (initrd.chosen_unlock(inventory, node) or default) == initrd.OVER_SSH
+
+
+def _has_module(inventory: Inventory, service: str) -> bool:
+    """Whether the nodes switch on the NixOS module that has a service's name."""
+    chosen = inventory.render.service_modules
+    return service in SERVICES or chosen == "all" or (isinstance(chosen, tuple) and service in chosen)
+
+
+def has_disk_ids(node: Node) -> bool:
+    return all(disk.startswith(BY_ID_PREFIX) for disk in node.disks)
+
+
+def _site_defaults_line(inventory: Inventory, old: OldFlakeDefaults) -> str:
+    """Return the comment for `inventory.nix`; see `_node_defaults_line`."""
+    if not _has_adopted_isolation(inventory, old):
+        return ""
+    admits_addresses = inventory.render.ssh_addresses != "ignored" and not old.ignores_ssh_addresses
+    return format_defaults_line({NewerDefault.ISOLATION: True, NewerDefault.SSH_ADDRESSES: admits_addresses}) + "\n"
+
+
+def _node_defaults_line(inventory: Inventory, node: Node, old: OldFlakeDefaults) -> str:
+    """Return the comment for a node's configuration.
+
+    An old default that makes no difference yet stays unlisted, so that the user is asked when it does.
+    """
+    choices, own = inventory.render_of(node.name), old.by_node[node.name]
+    return format_defaults_line(
+        {
+            NewerDefault.STATIC_ADDRESS: choices.address != "dhcp" and not own.has_only_dhcp,
+            NewerDefault.SSH_UNLOCK: choices.disk_unlock != initrd.ON_CONSOLE and not own.unlocks_on_console,
+            NewerDefault.ISOLATION: _has_adopted_isolation(inventory, old),
+        }
     )
 
 
-def _has_module(inventory: Inventory, service: str, kept: KeptDefaults) -> bool:
-    """Whether the nodes switch on the NixOS module that has a service's name."""
-    return service in SERVICES or service in kept.service_modules or inventory.render.service_modules == "all"
+def _has_adopted_isolation(inventory: Inventory, old: OldFlakeDefaults) -> bool:
+    return inventory.render.firewall != "open" and not old.has_open_firewall
 
 
 def _render_configuration(
@@ -208,7 +230,7 @@ def _render_configuration(
     node: Node,
     disko: str,
     deployed: DeployedFlake,
-    kept: KeptDefaults,
+    old: OldFlakeDefaults,
     openings: Openings,
     *,
     folder_name: str,
@@ -217,13 +239,13 @@ def _render_configuration(
     arm = bool(_non_x86_systems(inventory, (node,)).get(node.name))
     ssh_entry = inventory.ssh_entries.get(node.name, SshEntry())
     user = ssh_entry.user or inventory.ssh.user
-    sudo = node.name not in kept.nodes_without_sudo and inventory.sudo_of(node.name)
+    choices = inventory.render_of(node.name)
+    sudo = choices.sudo_rule != "omitted" and inventory.sudo_of(node.name)
     serial = inventory.serial_port(node.name)
-    defaults = adopted_node_defaults(inventory, node, kept)
-    netdevs, networks = networkd_units(inventory, node, configured_static_address(inventory, node, kept))
-    services = {name: _has_module(inventory, name, kept) for name in _service_names_of(inventory, node)}
-    yields = folder_name not in deployed.nodes_with_strict_preferences
-    has_disk_ids = all(disk.startswith(BY_ID_PREFIX) for disk in node.disks)
+    address = static_address_of(inventory, node) if choices.address != "dhcp" else None
+    netdevs, networks = networkd_units(inventory, node, address)
+    services = {name: _has_module(inventory, name) for name in _service_names_of(inventory, node)}
+    yields = choices.preferences != "strict"
     return render_template(
         NIX,
         "configuration.nix.j2",
@@ -231,7 +253,7 @@ def _render_configuration(
         header=generated_header(NIX, inventory.path.name, "nodes, profiles, networks and services"),
         node=node,
         yields=yields,
-        smartctl=folder_name not in deployed.nodes_without_smartctl,
+        smartctl=choices.smartctl != "omitted",
         preference=Quoted("preference" if yields else "lib.mkDefault"),
         domain=inventory.domain,
         netdevs=to_nix(netdevs, 6) if netdevs else "",
@@ -240,13 +262,13 @@ def _render_configuration(
             (name, to_nix(_service_module_options(inventory, node, name), 6)) for name, ours in services.items() if ours
         ],
         others=[Quoted(_describe_requirement(inventory.services[name])) for name, ours in services.items() if not ours],
-        defaults=Quoted(" ".join((DEFAULTS_LINE, *defaults))),
-        unlock=_unlocks_over_ssh(inventory, node, disko, kept),
+        defaults=Quoted(_node_defaults_line(inventory, node, old)),
+        unlock=_unlocks_over_ssh(inventory, node, disko),
         emergency=bool(deployed.password_hash),
         rules=_firewall_rules(inventory, node, openings),
         syslog=inventory.policy.syslog,
         host_id=deployed.host_id_of(folder_name) or host_id(node.name) if layout == "zfs" else "",
-        pool_by_partition=not has_disk_ids and not deployed.imports_pool_by_id(folder_name),
+        pool_by_partition=choices.zfs_import == "by-partuuid" if choices.zfs_import else not has_disk_ids(node),
         mirrored=layout == "raid1" or "mirrorBoot = true" in disko,
         user=user if user != "root" else "",
         sudo=sudo,
@@ -268,14 +290,10 @@ def _service_names_of(inventory: Inventory, node: Node) -> tuple[str, ...]:
     return tuple(name for name in known if inventory.services[name].kind != "hooks")  # hooks run on this host
 
 
-def describe_user_provided_services(inventory: Inventory, kept: KeptDefaults | None = None) -> list[str]:
+def describe_user_provided_services(inventory: Inventory) -> list[str]:
     """Describe what the site's own modules must provide, for each service that has no module of the platform."""
     names = dict.fromkeys(name for node in configurable_nodes(inventory) for name in _service_names_of(inventory, node))
-    return [
-        _describe_requirement(inventory.services[name])
-        for name in names
-        if not _has_module(inventory, name, kept or KeptDefaults())
-    ]
+    return [_describe_requirement(inventory.services[name]) for name in names if not _has_module(inventory, name)]
 
 
 def _describe_requirement(service: Service) -> str:

@@ -14,20 +14,36 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.node_entry import Node
 from plasmatui.pxe.render.nix_values import to_nix
 
+_ENCRYPTED_DATA_TEMPLATE: Final = "disko/encrypted_data.nix"
 _DISKS_LIST_RE: Final = re.compile(r"\bdisks = \[[^]]*\]")
 _NIX_STRING_RE: Final = re.compile(r'"([^"\n]*)"')
 
 
 def wanted_layout(inventory: Inventory, node: Node) -> str:
     """Return the layout with which the inventory would install a node."""
+    paths = inventory.data_disks.get(node.name, {}) if layout_of(inventory, node) == "luks" else {}
+    chosen = inventory.encrypt_data_disks.get(node.name, {})
+    return layout_text(inventory, node, encrypted=[path for path in paths if chosen.get(path, True)])
+
+
+def layout_text(inventory: Inventory, node: Node, *, encrypted: Collection[str]) -> str:
+    """Return a node's layout, in which the data disks with these mount points are encrypted."""
     layout, disks = f"import ../../disko/{layout_of(inventory, node)}.nix", to_nix(list(node.disks))
     mirror = f"import ../../disko/mirror.nix {{ layout = {layout}; disks = {disks}; }}"
     system = mirror if len(node.disks) > 1 else f"{layout} {{ disks = {disks}; }}"
     data = inventory.data_disks.get(node.name)
     if not data:
         return f"{system}\n"
-    kept = f"import ../../disko/data.nix {{ disks = {to_nix(data, 4)}; }}"
-    return f"{{\n  imports = [\n    ({system})\n    ({kept})\n  ];\n}}\n"
+    disks_by_template = {
+        "disko/data.nix": {path: disk for path, disk in data.items() if path not in encrypted},
+        _ENCRYPTED_DATA_TEMPLATE: {path: disk for path, disk in data.items() if path in encrypted},
+    }
+    kept = "".join(
+        f"    (import ../../{template} {{ disks = {to_nix(own, 4)}; }})\n"
+        for template, own in disks_by_template.items()
+        if own
+    )
+    return f"{{\n  imports = [\n    ({system})\n{kept}  ];\n}}\n"
 
 
 def installed_layout(node: Node, text: str) -> str:
@@ -57,7 +73,9 @@ def layout_notes(inventory: Inventory, nodes: Collection[Node], deployed: Deploy
             installed_layout(node, deployed.installed_layout_by_node.get(node.name, "")),
             wanted_layout(inventory, node),
         )
-        old, new = ((name_of_layout(text), _NIX_STRING_RE.findall(text)) for text in texts)
+        old, new = (
+            (name_of_layout(text), _NIX_STRING_RE.findall(text), _ENCRYPTED_DATA_TEMPLATE in text) for text in texts
+        )
         if old[0] and old != new:
             differing.append(node.name)
     text = (

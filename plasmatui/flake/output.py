@@ -11,7 +11,7 @@ from plasmatui.pxe.render.output import OutputFiles, RenderedFile, RendererByOut
 
 
 def _flake_files(request: RenderRequest) -> OutputFiles:
-    files = node_configs.render_flake(request.inventory, request.kept)
+    files = node_configs.render_flake(request.inventory, request.replaced)
     return [("flake", path, text) for path, text in files.items()]
 
 

@@ -40,6 +40,7 @@ from plasmatui.flake.generated_json import (
 )
 from plasmatui.flake.git import committed_files, track_in_git
 from plasmatui.flake.node_disks import layout_notes, name_of_layout, wanted_layout
+from plasmatui.flake.pending_choices import PendingChoice, pending_flake_choices, require_no_choices
 from plasmatui.flake.user_flake import FLEET_FILE
 from plasmatui.flake.user_modules import unused_module_warnings
 from plasmatui.inventory.inventory import Inventory
@@ -47,7 +48,6 @@ from plasmatui.inventory.renames import machines_of, new_names
 from plasmatui.model.node_entry import Node
 from plasmatui.model.system import EditConflictError
 from plasmatui.pxe.render.files import WriteError, rendered_paths_in, write_rendered_files
-from plasmatui.pxe.render.kept_defaults import find_kept_defaults
 from plasmatui.pxe.render.output import RenderedFile
 from plasmatui.text import clean_line
 from plasmatui.units import join_first_few
@@ -58,11 +58,15 @@ REPLACED_FILES_FOLDER: Final = "flake.replaced"
 
 @dataclass(frozen=True)
 class FlakeDraft:
-    """The generated text of each file of the flake, and how the existing file compares with it, by path."""
+    """The generated text of each file of the flake, and how the existing file compares with it, by path.
+
+    It lacks the files that depend on its pending `choices`.
+    """
 
     text_by_path: dict[str, str]
     state_by_path: dict[str, GeneratedFileState]
     observed_hosts: tuple[IPv4Address, ...] = ()
+    choices: tuple[PendingChoice, ...] = ()
 
     def texts_in_state(self, *states: GeneratedFileState) -> dict[str, str]:
         return {path: text for path, text in sorted(self.text_by_path.items()) if self.state_by_path[path] in states}
@@ -79,6 +83,10 @@ class FlakeDraft:
     @property
     def outdated_texts(self) -> dict[str, str]:
         return self.texts_in_state(GeneratedFileState.OUTDATED, GeneratedFileState.UNKNOWN)
+
+    def require_choices_of(self, building: Collection[str]) -> None:
+        """Raise ChoiceNeededError if the files of one of these nodes depend on a pending choice."""
+        require_no_choices([each for each in self.choices if set(each.nodes or building).intersection(building)])
 
     def check_edits(self, building: Collection[str]) -> list[str]:
         """Return a warning of edited files. Raises EditConflictError if one of these nodes needs a change in one."""
@@ -113,12 +121,25 @@ def uses_generated_flake(inventory: Inventory) -> bool:
 
 
 def render_flake_files(
-    inventory: Inventory, installed: Mapping[str, str], observed_hosts: tuple[IPv4Address, ...] = ()
+    inventory: Inventory,
+    installed: Mapping[str, str],
+    choices: Collection[PendingChoice],
+    observed_hosts: tuple[IPv4Address, ...] = (),
 ) -> dict[str, str]:
-    """Return the flake's files by path, and write nothing. Arguments and errors: see `update_generated_flake`."""
-    inventory = with_recorded_network(inventory, generated_flake_directory(inventory))
-    kept = find_kept_defaults(inventory, [generated_flake_directory(inventory)])
-    return node_configs.render_flake(inventory, kept, installed, generated_flake_directory(inventory), observed_hosts)
+    """Return the flake's files by path, without those that depend on the pending `choices`. Write nothing.
+
+    Arguments and errors: see `update_generated_flake`.
+    """
+    directory = generated_flake_directory(inventory)
+    inventory = with_recorded_network(inventory, directory)
+    texts = node_configs.render_flake(inventory, [directory], installed, directory, observed_hosts)
+    undecided = set()
+    for choice in choices:
+        if choice.is_of_disks:  # an installed layout is recorded as it is
+            undecided |= {f"nodes/{name}/disko.nix" for name in choice.nodes if not installed.get(name)}
+        else:
+            undecided |= {f"nodes/{name}/configuration.nix" for name in choice.nodes or inventory.nodes}
+    return {path: text for path, text in texts.items() if path not in undecided}
 
 
 def make_draft(inventory: Inventory, installed: Mapping[str, str], *, installing: bool = False) -> FlakeDraft:
@@ -126,7 +147,8 @@ def make_draft(inventory: Inventory, installed: Mapping[str, str], *, installing
     hosts = GeneratedFirewall(inventory, generated_flake_directory(inventory)).management_hosts_to_record(
         installed, installing=installing
     )
-    texts = render_flake_files(inventory, installed, hosts)
+    choices = tuple(pending_flake_choices(inventory, [generated_flake_directory(inventory)]))
+    texts = render_flake_files(inventory, installed, choices, hosts)
     states = {path: state_of(generated_flake_directory(inventory), path, text) for path, text in texts.items()}
     # The new text of such a layout has the user's edits, or says how the disks were just formatted.
     for name in {*read_deployed_flake(generated_flake_directory(inventory)).installed_layout_by_node, *installed}:
@@ -136,7 +158,7 @@ def make_draft(inventory: Inventory, installed: Mapping[str, str], *, installing
             GeneratedFileState.UNKNOWN,
         ):
             states[path] = GeneratedFileState.OUTDATED
-    return FlakeDraft(texts, states, hosts)
+    return FlakeDraft(texts, states, hosts, choices)
 
 
 def files_to_install(inventory: Inventory, nodes: Collection[str]) -> dict[str, str]:
@@ -197,12 +219,13 @@ def update_generated_flake(
         untouched: nodes whose folders are not written, because they may still be those of other machines.
 
     Raises:
-        EditConflictError, SiteError, RefusedError, WriteError, OSError: the flake stays as it is.
+        ChoiceNeededError, EditConflictError, SiteError, RefusedError, WriteError, OSError: the flake stays as it is.
     """
     directory = generated_flake_directory(inventory)
     draft = make_draft(inventory, installed or {}, installing=bool(wiping)).without_nodes(untouched)
     if not is_generated_flake(directory) and (foreign := draft.texts_in_state(GeneratedFileState.EDITED)):
         raise WriteError(f"{directory / min(foreign)} is there already and was not rendered; move it away")
+    draft.require_choices_of(inventory.nodes if replace_edits else building)
     notes = [] if replace_edits else draft.check_edits(building)
     changes = draft.outdated_texts | (
         draft.texts_in_state(GeneratedFileState.EDITED, GeneratedFileState.CONFLICT) if replace_edits else {}
@@ -264,7 +287,7 @@ def _record_paths(draft: FlakeDraft) -> list[str]:
 def _write_changes_and_records(inventory: Inventory, draft: FlakeDraft, changes: Mapping[str, str]) -> list[str]:
     """Write the changes and the records. First copy each file that is not as it was generated; return the copies."""
     directory = generated_flake_directory(inventory)
-    records = _current_records(inventory, {split_at_record_folder(path)[0] for path in draft.text_by_path})
+    records = _current_records(inventory, draft.text_by_path)
     if draft.observed_hosts:
         records[""].management_hosts = draft.observed_hosts
     copies = _copy_edited_files(directory, draft, changes, records)
@@ -331,8 +354,9 @@ def _write_records(directory: Path, records: Mapping[str, GenerationRecord], *, 
             write_generation_record(directory / folder, record)
 
 
-def _current_records(inventory: Inventory, folders: Collection[str]) -> dict[str, GenerationRecord]:
-    """Return the records of these folders, with the network and the releases that the files are generated for."""
+def _current_records(inventory: Inventory, paths: Collection[str]) -> dict[str, GenerationRecord]:
+    """Return the records of these files' folders, with the network and the releases that they are generated for."""
+    folders = {split_at_record_folder(path)[0] for path in paths}
     directory = generated_flake_directory(inventory)
     records = {folder: read_generation_record(directory / folder, strict=True) for folder in folders}
     records[""].network = boot_network_of(with_recorded_network(inventory, directory))
@@ -340,10 +364,10 @@ def _current_records(inventory: Inventory, folders: Collection[str]) -> dict[str
     known_as = deployed.folder_by_node(inventory)
     for node in node_configs.configurable_nodes(inventory):
         folder = f"nodes/{node.name}"
-        if folder in records:
+        if f"{folder}/configuration.nix" in paths:
             records[folder].state_version = deployed.release_of(known_as[node.name])
-            records[folder].yields = known_as[node.name] not in deployed.nodes_with_strict_preferences
-            records[folder].smartctl = known_as[node.name] not in deployed.nodes_without_smartctl
+            records[folder].yields = inventory.render_of(node.name).preferences != "strict"
+            records[folder].smartctl = inventory.render_of(node.name).smartctl != "omitted"
     return records
 
 

@@ -29,9 +29,8 @@ REJECTED, NOT_ASKED = 3, 4
 
 
 def chosen_unlock(inventory: Inventory, node: Node) -> str:
-    """Return the `disk_unlock` of the node's profile, "" if it has none."""
-    profile = inventory.profiles.get(node.profile)
-    return profile.disk_unlock if profile is not None else ""
+    """Return the `disk_unlock` that the inventory gives a node, "" if it gives none."""
+    return inventory.render_of(node.name).disk_unlock
 
 
 def passphrase_in(content: bytes) -> bytes:

@@ -90,7 +90,7 @@ class Pxe:
         proxy: whether the built-in server leaves addresses to another DHCP server; None: a probe decides.
         directory: of the built-in servers' files; empty without them.
         https: boot scripts and images are fetched over HTTPS. secure_boot: loaders and kernels are signed.
-        authoritative_given: the inventory states `authoritative`, so earlier files do not decide it.
+        authoritative_given: the inventory states `authoritative`.
     """
 
     server: IPv4Address | None = None
@@ -232,7 +232,7 @@ class Profile:
         arch: one of `catalogue.ARCHITECTURES`. build: one of `catalogue.BUILDERS`.
         bios: names and values of the BIOS settings that its machines should have.
         install: what installs its machines; None for NixOS from the flake.
-        disk_unlock: "ssh" or "console", for the layout `luks`; empty: as its rendered configuration has it.
+        disk_unlock: "ssh" or "console", for the layout `luks`; empty for the default.
     """
 
     name: str
@@ -357,15 +357,25 @@ class Service:
 
 @dataclass(frozen=True)
 class RenderChoices:
-    """The section `render`. An empty value keeps what the replaced file did; see `pxe/render/kept_defaults.py`."""
+    """The section `render`. An empty value stands for the default; see also `flake/pending_choices.py`.
+
+    Attributes:
+        service_modules: "platform", "all", or the names of the services beside the platform's.
+        disk_unlock: only a node or its profile has it; see `Inventory.render_of`.
+    """
 
     address: str = ""
     boot_script: str = ""
-    service_modules: str = ""
+    service_modules: str | tuple[str, ...] = ""
     rpm_mirrors: str = ""
     firewall: str = ""
     management_hosts: tuple[IPv4Network, ...] = ()
     ssh_addresses: str = ""
+    disk_unlock: str = ""
+    sudo_rule: str = ""
+    smartctl: str = ""
+    preferences: str = ""
+    zfs_import: str = ""
 
 
 @dataclass(frozen=True)
@@ -404,6 +414,8 @@ class Inventory:
         actions: the site's own commands by name. hooks: commands that run at certain steps, by `own.HOOKS`.
         links: by node name; only nodes with a bond or tagged VLANs.
         data_disks: by node name: disks that an installation does not touch, by mount point.
+        encrypt_data_disks: by node name and mount point; only where the inventory says whether a disk is encrypted.
+        node_render: by node name: its own keys of `render`, with their values.
         configurations: by node name; only nodes that name their NixOS configuration.
         booting: by node name; only nodes with their own `serial_port` or `boot`.
         firmware: by node name: the firmware mode of nodes without a BMC, if the inventory gives one.
@@ -448,6 +460,8 @@ class Inventory:
     firmware: dict[str, str] = field(default_factory=dict, kw_only=True)
     ignore_sensors: dict[str, tuple[str, ...]] = field(default_factory=dict, kw_only=True)
     interfaces: dict[str, tuple[Interface, ...]] = field(default_factory=dict, kw_only=True)
+    encrypt_data_disks: dict[str, dict[str, bool]] = field(default_factory=dict, kw_only=True)
+    node_render: dict[str, dict[str, str]] = field(default_factory=dict, kw_only=True)
     network_from_card: bool = field(default=False, kw_only=True)
     server_from_card: bool = field(default=False, kw_only=True)
 
@@ -475,6 +489,11 @@ class Inventory:
     def profile_of(self, node: str) -> Profile:
         """Return a node's profile, or the defaults if it has none."""
         return self.profiles.get(self.nodes[node].profile) or Profile("")
+
+    def render_of(self, node: str) -> RenderChoices:
+        """Return the choices for a node's files: its own, else the `disk_unlock` of its profile, else the site's."""
+        own: dict[str, Any] = {"disk_unlock": self.profile_of(node).disk_unlock}
+        return replace(self.render, **(own | self.node_render.get(node, {})))
 
     def sudo_of(self, node: str) -> bool | str:
         """Return whether a login other than root uses sudo on a node, or the program that it uses instead."""

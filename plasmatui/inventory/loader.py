@@ -186,6 +186,8 @@ def _read_inventory(path: Path, root: Node | None, source: Source, complete: boo
         interfaces=reader.interfaces,
         ignore_sensors=reader.ignore_sensors,
         data_disks=reader.data_disks,
+        encrypt_data_disks=reader.encrypt_data_disks,
+        node_render=reader.node_render,
         configurations=reader.configurations,
         booting=reader.booting,
         firmware=reader.firmware,

@@ -49,6 +49,16 @@ def service_address(inventory: Inventory, node: str) -> str:
     return entry.production_ip or entry.provisioning_ip or inventory.ssh_entries.get(node, SshEntry()).address
 
 
+def openings_of(inventory: Inventory, observed_hosts: Iterable[IPv4Address] = ()) -> Openings:
+    """Return the openings that the inventory's `render` chooses."""
+    return Openings(
+        inventory,
+        isolated=inventory.render.firewall != "open",
+        observed_hosts=observed_hosts,
+        ssh_addresses=inventory.render.ssh_addresses != "ignored",
+    )
+
+
 class Openings:
     """Computes the firewall openings of an inventory's services.
 

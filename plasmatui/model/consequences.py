@@ -113,10 +113,12 @@ class DiskLayout(msgspec.Struct, frozen=True):
     Attributes:
         name: a value of `disk_layout`, or "" for a layout that the user has written.
         encrypted: None if the configuration was not evaluated in time.
+        plain_data_disks: the disks that it keeps with a file system directly on them.
     """
 
     name: str = ""
     encrypted: bool | None = None
+    plain_data_disks: tuple[str, ...] = ()
 
 
 class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -103,6 +103,10 @@ class EditConflictError(Exception):
     """Nothing is built, because the inventory needs a change in a generated file that somebody has edited."""
 
 
+class ChoiceNeededError(Exception):
+    """Nothing is written, because existing files have old defaults. Each further line names a key to add."""
+
+
 class LockedFlake(msgspec.Struct, frozen=True):
     """A flake as it was when a plan was made.
 

@@ -475,6 +475,8 @@ def _describe_layout(known: Consequences) -> str:
         return ""
     name = f"the disk layout {known.layout.name}" if known.layout.name else "the flake's own disk layout"
     encryption = {True: ", with encryption", False: ", without encryption", None: ""}[known.layout.encrypted]
+    if known.layout.encrypted and known.layout.plain_data_disks:
+        encryption += f", except on {', '.join(known.layout.plain_data_disks)}"
     return f"will get {name}{encryption}."
 
 

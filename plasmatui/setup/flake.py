@@ -17,6 +17,7 @@ from plasmatui.flake.deployed_settings import is_generated_flake
 from plasmatui.flake.firewall import GeneratedFirewall
 from plasmatui.flake.firewall_warnings import missing_rule_warnings, offline_lockout_warnings
 from plasmatui.flake.git import track_in_git
+from plasmatui.flake.pending_choices import pending_flake_choices, require_no_choices
 from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.flake.user_modules import DEFAULT_MODULE_FILE, write_default_module
 from plasmatui.inventory.secret_paths import console_password_file
@@ -34,7 +35,6 @@ from plasmatui.nix.disks.disks import (
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there, make_private
 from plasmatui.pxe.render.files import RENDER_MANIFEST_FILE, WriteError
-from plasmatui.pxe.render.kept_defaults import find_kept_defaults, kept_flake_default_notices
 from plasmatui.pxe.render.rendering import read_for_flake
 from plasmatui.setup.files import SetupFiles
 from plasmatui.text import clean_line
@@ -104,11 +104,11 @@ def generate_site_flake(files: SetupFiles, *, emergency_access: bool = False, ne
     """Write the flake, or bring it up to date with the inventory. Return sentences for the user.
 
     Raises:
-        InventoryError, RefusedError, WriteError, KeyFileError, OSError
+        ChoiceNeededError, InventoryError, RefusedError, WriteError, KeyFileError, OSError
     """
     inventory = read_for_flake(files.inventory)
     keys = login_keys(inventory)
-    kept = list(kept_flake_default_notices(inventory, find_kept_defaults(inventory, [files.flake])))
+    require_no_choices(pending_flake_choices(inventory, [files.flake]))
     files.record_new_paths(files.flake, files.flake.parent / RENDER_MANIFEST_FILE)
     is_new = not is_generated_flake(files.flake) and not is_there(files.flake / "flake.nix")
     notes = []
@@ -129,7 +129,7 @@ def generate_site_flake(files: SetupFiles, *, emergency_access: bool = False, ne
         *offline_lockout_warnings(firewall, inventory.nodes),
         *missing_rule_warnings(firewall, inventory.nodes).values(),
     )
-    return [*notes, *map(str, kept), *(f"warning: {warning}" for warning in warnings)]
+    return [*notes, *(f"warning: {warning}" for warning in warnings)]
 
 
 def _write_console_password(files: SetupFiles, *, renew: bool = False) -> str:

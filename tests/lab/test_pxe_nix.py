@@ -190,6 +190,23 @@ def test_data_disks_are_beside_those_that_are_wiped(tmp_path: Path) -> None:
     assert disks["data1"]["content"]["mountpoint"] == "/srv/data"
 
 
+ENCRYPTED = """\
+  sealed: {profile: p-luks, disks: [/dev/disk/by-id/root], encrypt_data_disks: {/old: false},
+           data_disks: {/a: /dev/disk/by-id/a, /b: /dev/disk/by-id/b, /old: /dev/disk/by-id/old}}
+"""
+
+
+def test_data_disks_of_an_encrypted_node_are_opened_with_a_key_on_its_root(tmp_path: Path) -> None:
+    node = evaluate(put(tmp_path, inventory() + ENCRYPTED))["sealed"]
+    disks = [disk for disk in node["disko"]["devices"]["disk"].values() if not disk.get("destroy", True)]
+    kinds = {Path(disk["device"]).name: disk["content"]["type"] for disk in disks}
+    assert kinds == {"a": "luks", "b": "luks", "old": "filesystem"}
+    assert node["environment"]["etc"]["crypttab"]["text"].splitlines() == [
+        f"crypted-data{number} /dev/disk/by-id/{name} /etc/cryptsetup-keys.d/data.key luks,discard,nofail"
+        for number, name in enumerate("ab", start=1)
+    ]
+
+
 def test_hardware_that_an_installation_read_is_taken_in(tmp_path: Path) -> None:
     flake = put(tmp_path, inventory())
     generated = (

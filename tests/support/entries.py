@@ -28,6 +28,8 @@ CHANGES = {
     "ssh": "{port: 2222}",
     "disks": "[/dev/disk/by-id/b]",
     "data_disks": "{/srv: /dev/disk/by-id/b}",
+    "encrypt_data_disks": "{/srv: false}",
+    "render": "{smartctl: omitted}",
     "rack": "r9",
     "unit": "9",
     "tags": "[new]",
@@ -42,6 +44,8 @@ HARMLESS = ("rack", "unit", "tags")
 
 def own_with(key):
     """Return keys of n1 that allow this one beside them."""
+    if key == "encrypt_data_disks":
+        return OWN | {"data_disks": CHANGES["data_disks"]}
     return OWN | (PROGRAMS if key in ("power", "uuid") else {})
 
 

@@ -39,9 +39,9 @@ PUBLIC = {
     "Installer": "answers args initrds kernel",
     "Interface": "bond macs network",
     "Inventory": (
-        "actions bmcs booting builders ca cluster configurations consoles data_disks domain environment firmware flake "
-        "hooks ignore_sensors interfaces links locked_flake moved networks nix_path nodes power profiles secrets "
-        "services ssh_entries tools"
+        "actions bmcs booting builders ca cluster configurations consoles data_disks domain encrypt_data_disks "
+        "environment firmware flake hooks ignore_sensors interfaces links locked_flake moved networks nix_path "
+        "node_render nodes power profiles secrets services ssh_entries tools"
     ),
     "Links": "vlans",
     "LogServer": "host protocol",
@@ -54,7 +54,10 @@ PUBLIC = {
     "PowerCommands": "is_off is_on uuid",
     "Profile": "arch build disk_layout disk_unlock firmware name services",
     "Pxe": "assets boot_service deployed dhcp directory interface loaders relayed",
-    "RenderChoices": "address boot_script firewall rpm_mirrors service_modules ssh_addresses",
+    "RenderChoices": (
+        "address boot_script disk_unlock firewall preferences rpm_mirrors service_modules smartctl ssh_addresses "
+        "sudo_rule zfs_import"
+    ),
     "SerialPort": "device",
     "Service": "certificate data health key kind name unit username verify_tls",
     "SharedStore": "ca certificate etcd key username",

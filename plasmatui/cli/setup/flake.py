@@ -7,7 +7,7 @@ import os
 from collections.abc import Sequence
 
 from plasmatui.cli.engine_link import engine_connection, expect_reply, run_async
-from plasmatui.cli.failure import EXIT_FAILED, EXIT_USAGE, Failure, exit_code_of_results
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_REFUSED, EXIT_USAGE, Failure, exit_code_of_results
 from plasmatui.cli.inventories import InvalidInventoryFailure, load_valid_inventory
 from plasmatui.cli.node_sets import fold, select_nodes
 from plasmatui.cli.output import LiveLine, print_note, print_result, sanitise
@@ -25,6 +25,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.inventory.text.splice import Value
 from plasmatui.model import wire
+from plasmatui.model.system import ChoiceNeededError
 from plasmatui.pxe.render.files import WriteError
 from plasmatui.pxe.render.quoting import UnquotableTextError
 from plasmatui.setup.files import SetupFiles
@@ -107,6 +108,8 @@ def _generate_flake(files: SetupFiles, *, emergency_access: bool, new_password: 
             print_note(sanitise(sentence))
     except InventoryError as error:
         raise InvalidInventoryFailure(error.diagnostics) from None
+    except ChoiceNeededError as error:
+        raise Failure(EXIT_REFUSED, str(error)) from None
     except (UnquotableTextError, WriteError) as error:
         raise Failure(EXIT_FAILED, f"the flake was not written: {error}") from None
 

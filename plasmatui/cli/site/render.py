@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_USAGE, Failure
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_REFUSED, EXIT_USAGE, Failure
 from plasmatui.cli.output import print_json, print_note, print_result, print_verbatim, sanitise
 from plasmatui.cli.parameter_types import OutputPath
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
+    from plasmatui.flake.pending_choices import PendingChoice
     from plasmatui.inventory.diagnostics import Diagnostic
     from plasmatui.inventory.inventory import Inventory
     from plasmatui.pxe.render.files import WriteResult
@@ -62,24 +63,22 @@ def render(
         raise Failure(EXIT_USAGE, "nothing to do: neither -o nor --diff was given", "plasmatui render -o DIR")
     path = settings.inventory_path()
     inventory, site, warnings = _load_site(path, engine)
+    replaced = _replaced_directories(inventory, site, output, diff)
+    request = _build_render_request(inventory, site, only, images, pending, replaced)
+    choices = _pending_choices(request, only)
     if output is not None:
+        _stop_for_choices(choices, output, as_json=as_json)
         _prepare_output(settings, inventory, output, only)
-    request = _build_render_request(inventory, site, only, images, pending).keeping_defaults_of(
-        *_replaced_directories(inventory, site, output, diff)
-    )
     files = _render_outputs(request, only)
-    notices = request.kept_default_notices({file.name for file in files})
     written = _write_outputs(inventory, files, output, only) if output is not None else None
     checked = _check_outputs(files) if with_check else ()
     diff_lines = _diff_against_deployed(files, diff) if diff is not None else ()
     if as_json:
         answer = _render_json(output, files, written, warnings, checked, diff_lines if diff is not None else None)
-        print_json(
-            answer | {"kept": [{"key": each.key, "value": each.value, "message": str(each)} for each in notices]}
-        )
+        print_json(answer | _choices_json(choices))
     else:
         _print_render_result(output, written, warnings, checked, diff_lines)
-    for each in notices:
+    for each in choices:
         print_note(sanitise(str(each)))
     if any(file.name == "flake" for file in files):
         _print_manual_flake_steps(request)
@@ -109,7 +108,12 @@ def _invalid_inventory_failure(diagnostics: tuple[Diagnostic, ...]) -> Failure:
 
 
 def _build_render_request(
-    inventory: Inventory, site: PxeSite, only: tuple[str, ...], images: Path | None, pending: str | None
+    inventory: Inventory,
+    site: PxeSite,
+    only: tuple[str, ...],
+    images: Path | None,
+    pending: str | None,
+    replaced: tuple[Path, ...],
 ) -> RenderRequest:
     from plasmatui.cli.node_sets import select_nodes
     from plasmatui.flake.output import ALL_RENDERERS_BY_OUTPUT
@@ -125,17 +129,50 @@ def _build_render_request(
         raise Failure(EXIT_USAGE, f"--only {needless[0]}: the built-in servers need no such file", hint)
     pending_nodes = frozenset(select_nodes(pending, tuple(inventory.nodes.values()))) if pending else frozenset()
     return RenderRequest(
-        inventory, site, _read_image_scripts(images, site) if images is not None else {}, pending_nodes
+        inventory, site, _read_image_scripts(images, site) if images is not None else {}, pending_nodes, replaced
     )
 
 
-def _replaced_directories(inventory: Inventory, site: PxeSite, *named: Path | None) -> list[Path]:
+def _replaced_directories(inventory: Inventory, site: PxeSite, *named: Path | None) -> tuple[Path, ...]:
     """Return the directories whose files the new ones replace, now or when they are copied to the server."""
     from plasmatui.base.host_nics import read_nic
 
     nic = read_nic(site.interface)
     deployed = inventory.pxe.deployed or ("/" if nic is not None and nic.address.ip == site.server else "")
-    return [*filter(None, named), *([Path(os.path.expanduser(deployed))] if deployed else [])]
+    return (*filter(None, named), *([Path(os.path.expanduser(deployed))] if deployed else []))
+
+
+def _pending_choices(request: RenderRequest, only: tuple[str, ...]) -> list[PendingChoice]:
+    """Return the choices on which the requested outputs depend."""
+    from plasmatui.flake.output import ALL_RENDERERS_BY_OUTPUT
+    from plasmatui.flake.pending_choices import pending_flake_choices, pending_server_choices
+    from plasmatui.pxe.render.output import outputs_to_render
+
+    outputs = set(outputs_to_render(request.site, only, ALL_RENDERERS_BY_OUTPUT))
+    choices = pending_server_choices(request.inventory, request.site, request.replaced)
+    choices += pending_flake_choices(request.inventory, request.replaced)
+    return [each for each in choices if outputs.intersection(each.outputs)]
+
+
+def _stop_for_choices(choices: list[PendingChoice], output: Path, *, as_json: bool) -> None:
+    from plasmatui.flake.pending_choices import require_no_choices
+    from plasmatui.model.system import ChoiceNeededError
+
+    try:
+        require_no_choices(choices)
+    except ChoiceNeededError as error:
+        if as_json:
+            print_json(_render_json(output, (), None, (), (), None) | _choices_json(choices))
+        raise Failure(EXIT_REFUSED, str(error)) from None
+
+
+def _choices_json(choices: list[PendingChoice]) -> dict[str, Any]:
+    return {
+        "kept": [
+            {"key": each.key, "value": each.new_value, "old_value": each.old_value, "message": str(each)}
+            for each in choices
+        ]
+    }
 
 
 def _render_outputs(request: RenderRequest, only: tuple[str, ...]) -> tuple[RenderedFile, ...]:
@@ -249,11 +286,11 @@ def _print_manual_flake_steps(request: RenderRequest) -> None:
     from plasmatui.flake.node_disks import layout_notes
     from plasmatui.flake.regeneration import generated_flake_directory
 
-    flake = find_replaced_flake(request.inventory, request.kept) if request.kept else None
+    flake = find_replaced_flake(request.inventory, request.replaced)
     deployed = read_deployed_flake(flake)
     for each in layout_notes(request.inventory, configurable_nodes(request.inventory), deployed):
         print_note(each)
-    if needs := describe_user_provided_services(request.inventory, request.kept):
+    if needs := describe_user_provided_services(request.inventory):
         print_note("The flake does not set up these services. Its modules/ or each node's local.nix must provide:")
         for each in needs:
             print_note(f"  {each}")

@@ -25,7 +25,7 @@ from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Pace, 
 from plasmatui.model.orders.update import UpdateRisk
 from plasmatui.model.retries import failed_nodes, order_again, order_of_retry, plan_of_retry
 from plasmatui.model.rows import summarized
-from plasmatui.model.system import EditConflictError, flake_of
+from plasmatui.model.system import ChoiceNeededError, EditConflictError, flake_of
 from plasmatui.model.words import Role
 from plasmatui.operations.runner.flake_locking import builds_from_flake, with_flake, with_nix_path
 from plasmatui.operations.runner.runner import EngineStoppingError, Runner, UnknownOperationError
@@ -48,11 +48,11 @@ Handler = Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]
 
 
 @contextlib.asynccontextmanager
-async def _refuse_on_edit_conflict(*moved: str) -> AsyncIterator[None]:
+async def _refuse_on_flake_conflict(*moved: str) -> AsyncIterator[None]:
     try:
         yield
-    except EditConflictError as error:
-        raise ProblemError("refused", " ".join((*moved, str(error)))) from None
+    except (EditConflictError, ChoiceNeededError) as error:
+        raise ProblemError("refused", " ".join((*moved, *str(error).splitlines()))) from None
 
 
 class OperationRequests:
@@ -143,7 +143,7 @@ class OperationRequests:
                 read_only = True  # somebody tries out a copy of the inventory
             writes = not read_only and (body.to_start or builds_from_flake(order))
             moved = await self._node_files.move_due_folders() if writes else []
-            async with _refuse_on_edit_conflict(*moved):
+            async with _refuse_on_flake_conflict(*moved):
                 plan = await self._runner.plan(
                     order,
                     nodes,
@@ -170,7 +170,7 @@ class OperationRequests:
         plan = await self._runner.recheck_guards(self._pending_plans.finished_plan(body.number))
         return wire.PlanReply(self._notes_and_locks.add_locks_to_plan(plan, session, to_start=False))
 
-    @_refuse_on_edit_conflict()
+    @_refuse_on_flake_conflict()
     async def _start(self, session: Session, _: int, body: wire.StartOrder) -> wire.ReplyBody:
         await self._reload_inventory_if_changed()
         nodes = self._require_known_nodes(body.nodes)
@@ -297,7 +297,7 @@ class OperationRequests:
         text = f"{body.node} takes one of these answers: {', '.join(node.answers)}. {node.whole_question}"
         return ProblemError("bad-input", text)
 
-    @_refuse_on_edit_conflict()
+    @_refuse_on_flake_conflict()
     async def _retry(self, session: Session, _: int, body: wire.RetryOperation) -> wire.ReplyBody:
         await self._reload_inventory_if_changed()
         override = self._validate_overrides(body)

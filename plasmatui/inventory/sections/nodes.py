@@ -39,6 +39,7 @@ from plasmatui.inventory.sections.consoles import filled, read_consoles
 from plasmatui.inventory.sections.interfaces import read_interfaces
 from plasmatui.inventory.sections.links import read_links
 from plasmatui.inventory.sections.power import filled_power, read_power
+from plasmatui.inventory.sections.render import read_node_render
 from plasmatui.inventory.sections.ssh import NODE_SSH_KEYS, read_entry
 from plasmatui.inventory.source import Places
 from plasmatui.inventory.text.splice import SPREAD_KEYS
@@ -51,7 +52,7 @@ T = TypeVar("T")
 NODE_KEYS = (
     "profile", "mac", "bond", "vlans", "bmc", "firmware", "console", "power", "provisioning_ip", "production_ip", "ssh",
     "disks", "data_disks", "rack", "unit", "tags", "configuration", "uuid", "ignore_sensors", "interfaces",
-    *booting.KEYS,
+    "encrypt_data_disks", "render", *booting.KEYS,
 )  # fmt: skip
 
 
@@ -100,6 +101,8 @@ class NodeReader:
     power: dict[str, PowerCommands] = field(default_factory=dict)
     links: dict[str, Links] = field(default_factory=dict)
     data_disks: dict[str, dict[str, str]] = field(default_factory=dict)
+    encrypt_data_disks: dict[str, dict[str, bool]] = field(default_factory=dict)
+    node_render: dict[str, dict[str, str]] = field(default_factory=dict)
     ignore_sensors: dict[str, tuple[str, ...]] = field(default_factory=dict)
     configurations: dict[str, ConfigurationEntry] = field(default_factory=dict)
     booting: dict[str, Booting] = field(default_factory=dict)
@@ -175,6 +178,10 @@ class NodeReader:
         links = read_links(entry, [tuple(dict.fromkeys(mac for mac, _ in each)) for each in macs])
         disks = entry.each("disks", fields.as_text(values.disk))
         data_disks = self._read_data_disks(entry, [disk for disk, _ in disks])
+        if encryption := self._read_data_encryption(entry, data_disks):
+            self.encrypt_data_disks |= dict.fromkeys(names, encryption)
+        if render := read_node_render(entry):
+            self.node_render |= dict.fromkeys(names, render)
         self.configurations |= read_configurations(entry, names, self.directory)
         if (boot_settings := booting.read_booting(entry)) != Booting():
             self.booting |= dict.fromkeys(names, boot_settings)
@@ -264,6 +271,14 @@ class NodeReader:
             elif disk:
                 disk_by_mount_point[mount_point] = disk
         return disk_by_mount_point
+
+    def _read_data_encryption(self, entry: Section, data_disks: dict[str, str]) -> dict[str, bool]:
+        """Read which data disks are encrypted, by mount point."""
+        section = Section(entry.at("encrypt_data_disks"), entry.path("encrypt_data_disks"), self.problems)
+        for path, (key, _) in section.entries.items():
+            if path not in data_disks:
+                self.problems.error(key, f"{section.label}: found {describe(key)}, expected a key of data_disks")
+        return {path: section.get(path, fields.boolean, False) for path in data_disks if section.at(path) is not None}
 
     def _read_value_per_node(
         self, entry: Section, key: str, count: int, read: Callable[[Node, int], list[T]], default: T

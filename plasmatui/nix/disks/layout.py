@@ -76,6 +76,12 @@ class Layout(msgspec.Struct, frozen=True):
         return any(part.type == "luks" for part in self.walk())
 
     @property
+    def plain_data_disks(self) -> tuple[str, ...]:
+        """Return the devices of the kept disks that have a file system directly on them."""
+        kept = (disk for disk in self.disk.values() if not disk.destroy)
+        return tuple(disk.device for disk in kept if disk.content is not None and disk.content.type == "filesystem")
+
+    @property
     def devices(self) -> tuple[DiskoDevice, ...]:
         """Return the disks, sorted by name."""
         return tuple(DiskoDevice(name, disk.device, disk.destroy) for name, disk in sorted(self.disk.items()))

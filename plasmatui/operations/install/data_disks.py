@@ -27,6 +27,11 @@ READ_TIMEOUT: Final = 60.0
 FORMAT_ANSWER: Final = "format"
 """Answer that allows formatting a data disk which is not known to be blank."""
 
+_PLAIN_DISK_ADVICE: Final = (
+    "To keep it unencrypted with a generated flake, add `encrypt_data_disks: {MOUNT_POINT: false}` to the node. "
+    "To encrypt it, back its data up and erase it first."
+)
+
 
 @dataclass(frozen=True)
 class DeviceToFormat:
@@ -69,7 +74,11 @@ def check_kept_disks(node: str, layout: Layout, present_disks: Sequence[Disk]) -
             problem = "the disk layout would wipe it under another name" if disk.path in wiped else ""
             if problem := problem or why_data_at_risk(device.name, layout.disk[device.name], disk):
                 text = f"{node}: {device.device} ({disk.title}) must not be changed, but {problem}"
-                raise NodeFailedError("data-disk-differs", text)
+                is_plain = bool(disk.signature) and disk.signature != "crypto_LUKS"
+                wants_luks = any(part.type == "luks" for part in layout.disk[device.name].walk())
+                raise NodeFailedError(
+                    "data-disk-differs", text, remedy=_PLAIN_DISK_ADVICE if is_plain and wants_luks else ""
+                )
             kept[device.device] = disk
     return kept
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from plasmatui.base.files import read_text_or_empty
 from plasmatui.flake.deployed_settings import layouts_in
 from plasmatui.flake.edit_detection import CONFLICT_ADVICE, GeneratedFileState, conflict_message, state_of
+from plasmatui.flake.pending_choices import pending_flake_choices
 from plasmatui.flake.regeneration import render_flake_files, uses_generated_flake
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix.hardware import GENERATED_FILE_MARKER
@@ -74,7 +75,8 @@ def _changed_node_files(node: str, inventory: Inventory, directory: Path, locked
     )
     if uses_generated_flake(inventory):
         with contextlib.suppress(SiteError, UnquotableTextError, KeyError):  # then the locked one stays
-            wanted = render_flake_files(inventory, layouts_in(locked, [node]))[configuration]
+            choices = pending_flake_choices(inventory, ())
+            wanted = render_flake_files(inventory, layouts_in(locked, [node]), choices)[configuration]
             # The locked copy alone cannot show an edit: it also differs from its record after we have written to it.
             state = state_of(locked, configuration, wanted)
             if (

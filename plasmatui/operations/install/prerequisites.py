@@ -22,7 +22,12 @@ from plasmatui.nix.disks.disks import Disk, find_disk, is_stable_name
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.install_configuration import Configuration
 from plasmatui.nix.shadowed_networks import ignored_network_warnings
-from plasmatui.operations.install.data_disks import DeviceToFormat, explain_not_blank, read_devices_to_format
+from plasmatui.operations.install.data_disks import (
+    DeviceToFormat,
+    check_kept_disks,
+    explain_not_blank,
+    read_devices_to_format,
+)
 from plasmatui.operations.install.disk_checks import PLAN_READ_TIMEOUT, check_layout_fits, read_disks
 from plasmatui.operations.install.nix_calls import NixProgressLine, NixRunner
 from plasmatui.operations.install.system_build import read_configuration
@@ -131,19 +136,23 @@ async def _check_node_prerequisites(
 
 async def _with_layout(plan: NodePlan, site: SiteAccess, configuration: Configuration | None) -> NodePlan:
     name = await asyncio.to_thread(layout_to_install, site.inventory(), plan.node)
-    layout = DiskLayout(name, encrypted=configuration.encrypts_disks if configuration is not None else None)
+    layout = DiskLayout(name)
+    if configuration is not None:
+        layout = DiskLayout(name, configuration.encrypts_disks, configuration.layout.plain_data_disks)
     return msgspec.structs.replace(plan, consequences=msgspec.structs.replace(plan.consequences, layout=layout))
 
 
 async def _with_data_disks(plan: NodePlan, layout: Layout, site: SiteAccess, running: RunningOs | None) -> NodePlan:
     """Remove the disks that the layout keeps from the plan's disks to wipe.
 
-    Also add notes on whether each will be formatted or left untouched.
+    Also add notes on whether each will be formatted or left untouched. Raises NodeFailedError.
     """
     kept = {device.device: device.name for device in layout.devices if not device.destroy}
     if not kept:
         return plan
     there, formatted = await _read_data_disks(plan.node, layout, site, running)
+    if layout.has_luks:  # a plain disk, where the default is an encrypted one
+        check_kept_disks(plan.node, layout, there)
     changed = [each.disk for each in formatted]
     untouched = [device for device in kept if not any(disk in changed for disk in find_disk(device, there))]
     notes = [f"the blank data disk {each.title} will be formatted" for each in formatted if each.is_blank]

@@ -35,6 +35,8 @@ def _how_it_is_installed(inventory: Inventory, name: str) -> PlainData:
     configuration = inventory.configurations.get(name, ConfigurationEntry())
     return (
         (node.voter, node.disks, tuple(inventory.data_disks.get(name, {}).items())),
+        tuple(inventory.encrypt_data_disks.get(name, {}).items()),
+        tuple(inventory.node_render.get(name, {}).items()),
         (inventory.bmcs[name].firmware if name in inventory.bmcs else "", inventory.firmware.get(name)),
         (str(inventory.serial_port(name)), inventory.boot_way(name).value),
         (configuration.attribute, configuration.file),

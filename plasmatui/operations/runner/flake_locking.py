@@ -54,7 +54,7 @@ async def lock_flake_for_order(order: Order, nodes: tuple[str, ...], site: SiteA
     """Return the order with the flake locked to its current content.
 
     First regenerate the flake if plasmatui generated it. Also return a note for the user if it was regenerated, or
-    cannot be locked. Raises `EditConflictError`.
+    cannot be locked. Raises `ChoiceNeededError` or `EditConflictError`.
     """
     if not builds_from_flake(order):
         return order, ""

@@ -28,7 +28,7 @@ async def regenerate_flake(
 
     Return whether it is a generated flake that
     is now up to date, and a note for the user. For a read-only plan, only check and write nothing. Raises
-    `EditConflictError`."""
+    `ChoiceNeededError` or `EditConflictError`."""
     from plasmatui.flake.regeneration import (
         generated_flake_directory,
         make_draft,
@@ -46,7 +46,9 @@ async def regenerate_flake(
         inventory = (site.latest_inventory or site.inventory)()
         try:
             if site.read_only:
-                notes = (await asyncio.to_thread(make_draft, inventory, installed or {})).check_edits(building)
+                draft = await asyncio.to_thread(make_draft, inventory, installed or {})
+                draft.require_choices_of(building)
+                notes = draft.check_edits(building)
                 notes += await asyncio.to_thread(unused_module_warnings, generated_flake_directory(inventory))
             else:
                 notes = await asyncio.to_thread(

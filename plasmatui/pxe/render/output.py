@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory
@@ -20,7 +20,6 @@ from plasmatui.pxe.render import (
     tftp,
     zones,
 )
-from plasmatui.pxe.render.kept_defaults import KeptDefaultNotice, KeptDefaults, find_kept_defaults, kept_default_notices
 from plasmatui.pxe.render.netboot import NetbootScript
 from plasmatui.pxe.render.site import BOOT_SCRIPT_PATH, PxeSite
 
@@ -55,25 +54,14 @@ class RenderRequest:
     Attributes:
         images: by profile, if a `netboot.ipxe` was given.
         pending: machines to install.
-        kept: what stays as in the files that are replaced; None to look only at the inventory's flake.
+        replaced: directories whose files the new ones replace. Each was rendered into, or is the root of a server.
     """
 
     inventory: Inventory
     site: PxeSite
     images: Mapping[str, NetbootScript] = field(default_factory=dict)
     pending: Collection[str] = ()
-    kept: KeptDefaults | None = None
-
-    def keeping_defaults_of(self, *directories: Path) -> RenderRequest:
-        """Return a copy of the request that keeps the old defaults of the files in these directories."""
-        kept, site = find_kept_defaults(self.inventory, directories), self.site
-        authoritative, script_file = site.authoritative or kept.authoritative, site.script_file or kept.script_file
-        return replace(self, kept=kept, site=replace(site, authoritative=authoritative, script_file=script_file))
-
-    def kept_default_notices(self, outputs: Collection[str]) -> list[KeptDefaultNotice]:
-        """Return the notices about old defaults that these outputs keep from the files that they replace."""
-        found = kept_default_notices(self.inventory, self.site, self.kept or KeptDefaults())
-        return [each for each in found if not set(each.outputs).isdisjoint(outputs)]
+    replaced: tuple[Path, ...] = ()
 
 
 OutputFiles = list[tuple[str, str, str]]
@@ -197,10 +185,14 @@ def render_outputs(
     Raises:
         UnquotableTextError: a text of the inventory cannot be written in a file's language.
     """
-    needless = EXTERNAL_SERVER_OUTPUTS if request.site.dhcp in (BUILTIN, NO_DHCP) else ()
     return tuple(
         RenderedFile(name, place, path, text)
-        for name, output in outputs.items()
-        if (not only or name in only) and name not in needless
-        for place, path, text in output(request)
+        for name in outputs_to_render(request.site, only, outputs)
+        for place, path, text in outputs[name](request)
     )
+
+
+def outputs_to_render(site: PxeSite, only: Collection[str], outputs: RendererByOutput) -> list[str]:
+    """Return the names of the outputs that the site needs: all, or those in `only`."""
+    needless = EXTERNAL_SERVER_OUTPUTS if site.dhcp in (BUILTIN, NO_DHCP) else ()
+    return [name for name in outputs if (not only or name in only) and name not in needless]

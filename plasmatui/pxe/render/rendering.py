@@ -120,7 +120,7 @@ def render_expected_files(
     site = prepared.site
     images = read_netboot_scripts(active_images_directory(site), site) if "init=/" in deployed_script else {}
     return render_outputs(
-        RenderRequest(prepared.inventory, site, images).keeping_defaults_of(*deployed), only, outputs
+        RenderRequest(prepared.inventory, site, images, replaced=tuple(deployed)), only, outputs
     ), bool(images)
 
 

@@ -1,4 +1,4 @@
-"""`render_all_outputs` keeps what the files of an earlier version did, until the inventory chooses.
+"""`render` writes no file of an earlier version again until the inventory chooses between its defaults and the new.
 
 `rendered.tgz` has what the released versions wrote from the two inventories in it, as VERSION-ENGINE.
 """
@@ -10,12 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from plasmatui.cli.failure import EXIT_FAILED, EXIT_REFUSED
 from plasmatui.cli.main import run
 from plasmatui.engine.pxe_requests import _find_drift
-from plasmatui.flake.output import render_all_outputs
 from plasmatui.model.pxe import DriftState
-from plasmatui.pxe.render.output import RenderRequest
-from plasmatui.pxe.render.rendering import read_for_rendering
+from tests.support.released_flakes import add_keys
 
 ARCHIVE = Path(__file__).parents[2] / "data/released/rendered.tgz"
 SERVES_EVERYBODY = {
@@ -25,8 +24,8 @@ SERVES_EVERYBODY = {
 }
 ASKS_THE_SERVICE = "= /boot/ipxe/boot.ipxe"
 NODE = "flake/nodes/node01/configuration.nix"
-NEW_CHOICES = "render: {boot_script: service, service_modules: platform, address: static}\n"
-ALL_KEYS = {"pxe.authoritative", "render.boot_script", "render.service_modules", "profiles.worker.disk_unlock"}
+FLAKE_KEYS = {"nodes.node01.render.disk_unlock", "render.smartctl", "render.preferences"}
+ALL_KEYS = {"pxe.authoritative", "render.boot_script", "render.service_modules", *FLAKE_KEYS}
 
 
 @pytest.fixture
@@ -40,15 +39,24 @@ def old(tmp_path):
 
 @pytest.fixture
 def rendering(capsys):
-    def rendering(inventory, output, *more):
-        """Return the keys that `render_all_outputs` names."""
-        assert run(["-i", str(inventory), "render", "-o", str(output), "--json", *more]) == 0
-        printed = capsys.readouterr()
-        kept = json.loads(printed.out)["kept"]
-        assert all(f"`{each['key']}: {each['value']}`" in printed.err for each in kept)
-        return {each["key"] for each in kept}
+    def rendering(inventory, output, *more, choose=""):
+        """Return the keys for which `render` stops. `choose`: "old_value" or "value" to add them, and render again."""
+        before, argv = contents(output), ["-i", str(inventory), "render", "-o", str(output), "--json", *more]
+        code, printed = run(argv), capsys.readouterr()
+        choices = json.loads(printed.out)["kept"]
+        assert code == (EXIT_REFUSED if choices else 0)
+        assert all(f"`{each['key']}: {each['old_value']}`" in printed.err for each in choices)
+        assert not choices or contents(output) == before
+        if choose:
+            add_keys(inventory, {each["key"]: each[choose] for each in choices})
+            assert rendering(inventory, output, *more) == set()
+        return {each["key"] for each in choices}
 
     return rendering
+
+
+def contents(directory):
+    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
 def edit(path, old, new):
@@ -69,18 +77,25 @@ def behaviour(directory, engine):
     }
 
 
+@pytest.mark.parametrize("choice", ["old_value", "value"])
 @pytest.mark.parametrize("name", ["0.1.0-kea", "0.3.0-kea", "0.3.0-dhcpd", "0.3.0-dnsmasq"])
-def test_files_from_before_the_changed_defaults_do_the_same_until_the_inventory_chooses(old, rendering, name):
+def test_files_from_before_the_changed_defaults_do_what_the_inventory_chooses(old, rendering, name, choice):
     inventory, engine = old / "own-servers.yaml", name.partition("-")[2]
     assert all(behaviour(old / name, engine).values())
-    for _ in range(2):
-        assert rendering(inventory, old / name, "--engine", engine) == ALL_KEYS
-        assert all(behaviour(old / name, engine).values())
+    assert rendering(inventory, old / name, "--engine", engine, choose=choice) == ALL_KEYS
+    assert set(behaviour(old / name, engine).values()) == {choice == "old_value"}
 
-    edit(inventory, "pxe:\n", f"{NEW_CHOICES}pxe:\n  authoritative: false\n")
-    edit(inventory, "disk_layout: luks", "disk_layout: luks, disk_unlock: ssh")
-    assert rendering(inventory, old / name, "--engine", engine) == set()
-    assert not any(behaviour(old / name, engine).values())
+
+def test_only_the_outputs_that_depend_on_a_key_wait_for_it(old, rendering):
+    inventory, directory = old / "own-servers.yaml", old / "0.3.0-kea"
+    assert rendering(inventory, directory, "--only", "dhcp") == {"pxe.authoritative"}
+    assert rendering(inventory, directory, "--only", "nginx") == {"render.boot_script"}
+    assert rendering(inventory, directory, "--only", "ipxe", "--only", "dns") == set()
+
+
+def test_comparison_is_not_stopped_and_names_the_keys(old, capsys):
+    assert run(["-i", str(old / "own-servers.yaml"), "render", "--diff", str(old / "0.3.0-kea")]) == EXIT_FAILED
+    assert "`pxe.authoritative: true` keeps that" in capsys.readouterr().err
 
 
 def test_new_site_gets_the_new_defaults_and_can_choose_the_old_ones(old, rendering):
@@ -97,14 +112,14 @@ def test_new_site_gets_the_new_defaults_and_can_choose_the_old_ones(old, renderi
 
 def test_files_of_040_do_not_go_back_to_the_defaults_before_them(old, rendering):
     before = behaviour(old / "0.4.0-kea", "kea")
-    assert rendering(old / "own-servers.yaml", old / "0.4.0-kea") == {"profiles.worker.disk_unlock"}
+    assert rendering(old / "own-servers.yaml", old / "0.4.0-kea", choose="old_value") == FLAKE_KEYS
     assert behaviour(old / "0.4.0-kea", "kea") == before
 
 
 def test_deployed_files_count_when_the_output_directory_is_new_and_show_no_drift_afterwards(old, rendering):
     inventory, server = old / "own-servers.yaml", old / "0.3.0-kea/server"
     edit(inventory, "pxe:\n", f"flake: {old}/0.3.0-kea/flake\npxe:\n  deployed: {server}\n")
-    assert rendering(inventory, old / "new") == ALL_KEYS
+    assert rendering(inventory, old / "new", choose="old_value") == ALL_KEYS
     assert all(behaviour(old / "new", "kea").values())
     shutil.copytree(old / "new/server", server, dirs_exist_ok=True)
     assert _find_drift(inventory).counts.keys() == {DriftState.SAME}
@@ -118,27 +133,18 @@ def test_file_that_the_site_wrote_itself_decides_nothing(old, rendering):
     assert rendering(inventory, old / "new") == set()
 
 
-def test_node_of_040_keeps_dhcp_alone_also_when_an_installation_generates_its_flake_again(old, rendering):
+def test_key_that_only_an_older_node_needs_is_its_own(old, rendering):
     inventory, directory = old / "builtin.yaml", old / "0.4.0-builtin"
-    edit(inventory, "nodes:\n", f"flake: {directory}/flake\nnodes:\n")
     edit(
         inventory,
         "  node01:",
         '  node02: {mac: "52:54:00:00:00:02", provisioning_ip: 192.0.2.12, disks: [/dev/sda]}\n  node01:',
     )
-    prepared = read_for_rendering(inventory)
-    files = {
-        file.relative_path: file.text
-        for file in render_all_outputs(RenderRequest(prepared.inventory, prepared.site), ["flake"])
-    }
-    assert "192.0.2.11/24" not in files[NODE]
-    assert "192.0.2.12/24" in files[NODE.replace("node01", "node02")]  # it replaces no file
-
-    for _ in range(2):
-        assert "render.address" in rendering(inventory, directory)
-        assert "192.0.2.11/24" not in (directory / NODE).read_text()
-    edit(inventory, "nodes:\n", f"{NEW_CHOICES}nodes:\n")
-    assert "render.address" not in rendering(inventory, directory, "--only", "flake")
+    assert "nodes.node01.render.address" in rendering(inventory, directory, choose="old_value")
+    assert "192.0.2.11/24" not in (directory / NODE).read_text()
+    assert "192.0.2.12/24" in (directory / NODE.replace("node01", "node02")).read_text()
+    edit(inventory, "address: dhcp", "address: static")
+    assert rendering(inventory, directory) == set()
     assert "192.0.2.11/24" in (directory / NODE).read_text()
 
 
@@ -180,6 +186,7 @@ def test_login_gets_no_new_right_to_use_sudo_unless_the_inventory_says_so(old, r
 
     assert "NOPASSWD" in rendered("{user: ops}", "new")[1]
     rendered("{user: ops, sudo: false}", "old")  # as earlier versions wrote it without `sudo`
-    keys, text = rendered("{user: ops}", "old")
-    assert (keys, "NOPASSWD" in text) == ({"ssh.sudo"}, False)
+    assert rendered("{user: ops}", "old")[0] == {"render.sudo_rule"}
+    keys, text = rendered("{user: ops}\nrender: {sudo_rule: omitted}", "old")
+    assert (keys, "NOPASSWD" in text) == (set(), False)
     assert "noPass = true" in rendered("{user: ops, sudo: doas}", "old")[1]

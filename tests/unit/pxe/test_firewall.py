@@ -9,7 +9,7 @@ from plasmatui.flake.firewall_warnings import FIREWALL_CHECK
 from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
-from plasmatui.pxe.render.kept_defaults import find_kept_defaults, kept_flake_default_notices
+from plasmatui.model.system import ChoiceNeededError
 from tests.support.released_flakes import replace_in
 
 SERVICES = """\
@@ -151,12 +151,20 @@ def test_rented_server_gets_no_rule_and_is_warned_until_it_has_the_nix_lines(sit
     assert site.warnings() == []
 
 
-def test_older_flake_ignores_ssh_addresses_until_the_inventory_admits_them(site):
+def test_older_flake_that_ignores_ssh_addresses_needs_a_choice(site):
     text = RACK.replace("disks:", "ssh: {address: 10.0.10.77}, disks:")
     before = site.generate("", f"{text}render: {{ssh_addresses: ignored}}")
+    with pytest.raises(ChoiceNeededError, match=r"render\.ssh_addresses: ignored"):
+        site.generate("", text, building=["n1"])
     assert (site.generate("", text), site.admits("10.0.10.77")) == (before, False)
-    inventory = load(site.file)
-    (notice,) = kept_flake_default_notices(inventory, find_kept_defaults(inventory, ()))
-    site.generate("", f"{text}render: {{{notice.key.removeprefix('render.')}: {notice.value}}}")
-    site.generate("", text)
+    site.generate("", f"{text}render: {{ssh_addresses: admitted}}")
+    site.generate("", text, building=["n1"])
     assert site.admits("10.0.10.77")
+
+
+def test_no_rules_are_predicted_until_the_firewall_is_chosen(site):
+    site.generate(HOST, f"{RACK}render: {{firewall: open}}", installed=INSTALLED)
+    site.source = OUTSIDE
+    assert len(site.warnings()) == 1
+    site.file.write_text(RACK)
+    assert site.warnings() == []

@@ -22,6 +22,7 @@ POWER = "power: {status: [s], on: [a], off: [b]}"
 UUID = "uuid: 4c4c4544-0042-3510-8054-b4c04f4d3732"
 OWN = "flake: ./own"
 PRODUCTION = "networks: {production: {cidr: 10.0.200.0/24, vlan: 200}}"
+DATA_DISK = "data_disks: {/srv: /dev/disk/by-id/data}"
 
 # node, profile, further lines, the key that has no effect, whether an installation is refused
 CASES = [
@@ -40,6 +41,10 @@ CASES = [
     ("", "disk_unlock: ssh", "", "disk_unlock", False),
     ("", f"build: node, {DEBIAN}", "", "build", False),
     ("data_disks: {/srv: /dev/disk/by-id/a}", DEBIAN, "", "data_disks", False),
+    (f"{DATA_DISK}, encrypt_data_disks: {{/srv: true}}", "", "", "encrypt_data_disks", True),
+    (f"{DATA_DISK}, encrypt_data_disks: {{/srv: false}}", "", "", "", False),
+    (f"{DATA_DISK}, encrypt_data_disks: {{/srv: true}}", "disk_layout: luks", "", "", False),
+    ("render: {smartctl: omitted}", "", OWN, "render", False),
     ("configuration: nixosConfigurations.other", DEBIAN, "", "configuration", False),
     ("ssh: {port: 2207}", DEBIAN, "", "ssh.port", False),
     ("ssh: {user: deploy}", DEBIAN, "", "ssh.user", False),

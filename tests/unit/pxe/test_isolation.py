@@ -8,7 +8,7 @@ import pytest
 from plasmatui.flake.regeneration import update_generated_flake
 from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
-from plasmatui.pxe.render.kept_defaults import find_kept_defaults, kept_flake_default_notices
+from plasmatui.model.system import ChoiceNeededError
 from tests.support.released_flakes import replace_in
 
 SITE = """\
@@ -102,18 +102,20 @@ def test_flat_network_has_the_same_rules_with_and_without_isolation(tmp_path):
 
 
 @pytest.mark.parametrize("name", ["n1", "renamed"])
-def test_existing_site_stays_open_also_for_a_new_node_until_one_line_isolates_it(tmp_path, name):
+def test_open_site_builds_no_node_until_one_line_chooses(tmp_path, name):
     before = generated(tmp_path, f"{SITE}render: {{firewall: open}}\n")
     assert (rules_of(before), "isolation" in before) == (OPEN_RULES, False)
     inventory = tmp_path / "inventory.yaml"
     inventory.write_text(SITE.replace("n1:", f"{name}:"))
     replace_in(inventory, "vlans:", "disks: [/dev/sda], vlans:")
-    assert rules_of(generated(tmp_path, node="n2")) == rules_of(generated(tmp_path, node=name)) == OPEN_RULES
-    assert [
-        each.key for each in kept_flake_default_notices(load(inventory), find_kept_defaults(load(inventory), ()))
-    ] == ["render.firewall"]
+    for node in (name, "n2"):
+        with pytest.raises(ChoiceNeededError, match=r"`render\.firewall: open`.*`isolated`.*management_hosts"):
+            update_generated_flake(load(inventory), building=[node])
+    assert generated(tmp_path) == before
 
-    replace_in(inventory, "pxe:", "render: {firewall: isolated}\npxe:")
+    replace_in(inventory, "pxe:", "render: {firewall: open}\npxe:")
+    assert rules_of(generated(tmp_path, node="n2")) == rules_of(generated(tmp_path, node=name)) == OPEN_RULES
+    replace_in(inventory, "firewall: open", "firewall: isolated")
     assert reaching(generated(tmp_path, node=name), "tcp", 2380) == MEMBERS
 
 

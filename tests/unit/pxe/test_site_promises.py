@@ -42,7 +42,7 @@ def inventory(tmp_path):
 
 
 def test_what_a_generated_system_has(inventory):
-    texts = (text for path, text in render_flake_files(inventory, {}).items() if not path.startswith("netboot/"))
+    texts = (text for path, text in render_flake_files(inventory, {}, ()).items() if not path.startswith("netboot/"))
     code = "\n".join(line for text in texts for line in text.splitlines() if not line.lstrip().startswith("#"))
     assert [promise for promise, line in GENERATED.items() if line not in code] == []
 

@@ -16,7 +16,8 @@ from plasmatui.nix.disks.disks import LSBLK_ARGV, BlockDevice, Disk
 from plasmatui.nix.disks.kept_disks import devices_to_format
 from plasmatui.nix.disks.layout import Layout, LayoutPart
 from plasmatui.operations.install import disk_change_detection, disk_checks, prerequisites
-from plasmatui.operations.runner.errors import NodeCancelledError
+from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError
+from plasmatui.report.plan_details import layout_rows
 
 SIZE = 10**10
 XFS = {"type": "filesystem", "format": "xfs"}
@@ -77,6 +78,28 @@ async def test_blank_data_disk_is_named_in_the_plan_and_needs_no_answer(machine)
     assert plan.notes == (f"the blank data disk {machine.sdb['path']} (Virtual 10 GB) will be formatted",)
     await machine.check()
     assert (plan.asks, machine.questions) == ("", [])
+
+
+async def test_plan_refuses_to_encrypt_a_plain_data_disk(machine):
+    machine.content = {"type": "luks", "content": XFS}
+    assert "will be formatted" in (await machine.plan()).notes[0]
+    machine.sdb |= {"fstype": "crypto_LUKS"}
+    assert "will be kept" in (await machine.plan()).notes[0]
+    machine.sdb |= {"fstype": "xfs"}
+    for check in (machine.plan, machine.check):
+        with pytest.raises(NodeFailedError, match="must not be changed") as refusal:
+            await check()
+        assert "encrypt_data_disks" in refusal.value.remedy
+
+
+@pytest.mark.parametrize(("content", "is_named"), [(XFS, True), ({"type": "luks", "content": XFS}, False)])
+async def test_plan_of_an_encrypted_node_names_its_plain_data_disk(machine, monkeypatch, content, is_named):
+    machine.content = content
+    monkeypatch.setattr(prerequisites, "layout_to_install", lambda *_: "luks")
+    configuration = SimpleNamespace(encrypts_disks=True, layout=machine.layout)
+    plan = await prerequisites._with_layout(NodePlan("n1"), SimpleNamespace(inventory=dict), configuration)
+    text = "".join(text for row in layout_rows([plan]) for text, _ in row)
+    assert text.endswith(f"with encryption, except on {machine.sdb['path']}." if is_named else "with encryption.")
 
 
 @pytest.mark.parametrize("offset", [0, 512, 4096, 16 << 20, SIZE - 1])
