@@ -1,9 +1,10 @@
-"""`render -o` into the folder with the site's own flake or secrets. It loses no edit, and deletes no node's file."""
+"""Write the files of `render -o`. It loses no edit, and deletes no node's file of the site's own flake or secrets."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from pathlib import Path
+from typing import Final
 
 from plasmatui.base.files import read_text_or_empty
 from plasmatui.flake.edit_detection import GeneratedFileState, state_of
@@ -16,8 +17,12 @@ from plasmatui.flake.regeneration import (
 )
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secret_paths import node_secrets
-from plasmatui.pxe.render.files import WriteResult, rendered_paths_in, write_rendered_files
+from plasmatui.pxe.render.digests import digest_of_file, read_digests, write_digests
+from plasmatui.pxe.render.files import WriteResult, write_rendered_files
 from plasmatui.pxe.render.output import RenderedFile
+
+REPLACED_OUTPUT_FOLDER: Final = "replaced"
+"""Directory beside the outputs, so that no copy is deployed with them."""
 
 
 def outputs_in_use(inventory: Inventory, directory: Path) -> set[str]:
@@ -39,14 +44,24 @@ def write_keeping_edits(
     Return the result and the copies. Raises WriteError or OSError.
     """
     in_use = outputs_in_use(inventory, directory)
-    rendered = set(rendered_paths_in(directory) if in_use else ())  # `write_rendered_files` replaces no others
-    copies = []
-    for file in files:
-        if file.name in in_use and file.relative_path in rendered and _may_have_edits(file, directory):
+    digests, copies = read_digests(directory), []
+    used_files = {file.relative_path: file for file in files if file.name in in_use}
+
+    def keep_if_edited(path: str) -> None:
+        if file := used_files.get(path):
+            may_have_edits = _may_have_edits(file, directory)
             copy = directory / (REPLACED_FILES_FOLDER if file.name == "flake" else "secrets/_replaced") / file.path
-            keep_numbered_copy(directory / file.relative_path, copy)
+        else:
+            may_have_edits = digest_of_file(directory / path) != digests.get(path)
+            copy = directory / REPLACED_OUTPUT_FOLDER / path
+        if may_have_edits:
+            keep_numbered_copy(directory / path, copy)
             copies.append(copy)
-    written = write_rendered_files(files, directory, only, unpruned_outputs=in_use)
+
+    written = write_rendered_files(files, directory, only, unpruned_outputs=in_use, before_loss=keep_if_edited)
+    paths = (path for path in (*written.changed, *written.unchanged) if path not in used_files)
+    digests |= {path: digest_of_file(directory / path) for path in paths}
+    write_digests(directory, {path: digest for path, digest in digests.items() if path not in written.removed})
     flake = (directory / "flake").resolve()
     has_records = flake == generated_flake_directory(inventory) and bool(read_generation_record(flake).digests)
     if has_records and any(file.name == "flake" for file in files):

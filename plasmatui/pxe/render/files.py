@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -45,6 +45,7 @@ def write_rendered_files(
     *,
     prune: bool = True,
     unpruned_outputs: Collection[str] = (),
+    before_loss: Callable[[str], None] = lambda _: None,
 ) -> WriteResult:
     """Write files into a directory, and remove earlier rendered files that are no longer needed.
 
@@ -55,6 +56,7 @@ def write_rendered_files(
         known_rendered: paths that were rendered, although the manifest may not list them.
         prune: False to remove no file.
         unpruned_outputs: outputs of which no file is removed.
+        before_loss: gets the path of each file that will be replaced or removed, before any of them is.
 
     Raises:
         WriteError: a path is taken by a file that was not rendered, a path leads out of the directory, or the disk is
@@ -73,6 +75,9 @@ def write_rendered_files(
         changed = [path for path, file in wanted.items() if _read_text_or_none(directory / path) != file.text]
         for path in changed:
             _require_overwritable(directory, path, path in before or path in known_rendered)
+        for path in (*changed, *stale):
+            if (directory / path).is_file() and _is_inside(directory, path):
+                before_loss(path)
         names = {path: file.name for path, file in wanted.items()}
         with contextlib.ExitStack() as stack:  # all are written before the first one is replaced
             written = {}
@@ -130,9 +135,13 @@ def _read_text_or_none(path: Path) -> str | None:
         return None
 
 
+def _is_inside(directory: Path, path: str) -> bool:
+    return (directory / path).parent.resolve().is_relative_to(directory.resolve())
+
+
 def _require_overwritable(directory: Path, path: str, was_rendered: bool) -> None:
     target = directory / path
-    if not target.parent.resolve().is_relative_to(directory.resolve()):
+    if not _is_inside(directory, path):
         raise WriteError(f"{target} leads out of {directory} through a symbolic link; remove the link")
     if os.path.lexists(target) and not was_rendered:
         raise WriteError(f"{target} is there already and was not rendered; move it away, or name another directory")
@@ -141,7 +150,7 @@ def _require_overwritable(directory: Path, path: str, was_rendered: bool) -> Non
 def _remove_with_empty_parents(directory: Path, path: str) -> bool:
     """Remove a file and the directories that become empty. Return False if it does not exist."""
     target = directory / path
-    if not target.parent.resolve().is_relative_to(directory.resolve()):
+    if not _is_inside(directory, path):
         return False
     try:
         target.unlink()

@@ -8,7 +8,10 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cli.main import run
+from plasmatui.pxe.render.digests import DIGESTS_FILE
 from tests.support.pxe_clients import INVENTORY
+
+KEA = "server/etc/kea/kea-dhcp4.conf"
 
 
 @pytest.fixture
@@ -57,7 +60,37 @@ def test_only_one_output_leaves_the_others(file: Path, tmp_path: Path) -> None:
     file.write_text(INVENTORY.replace("10.0.100.51", "10.0.100.55"))
     assert run(["-i", str(file), "render", "--only", "dhcp", "-o", str(out)]) == 0
     after = tree(out)
-    assert {path for path in before if before[path] != after[path]} == {"server/etc/kea/kea-dhcp4.conf"}
+    assert {path for path in before if before[path] != after[path]} == {KEA, DIGESTS_FILE}
+
+
+@pytest.mark.parametrize(
+    ("path", "options"), [(KEA, ()), (KEA, ("--engine", "dhcpd")), ("flake/nodes/node01/configuration.nix", ())]
+)
+def test_edited_file_is_copied_before_it_is_replaced_or_removed(
+    file: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], path: str, options: tuple[str, ...]
+) -> None:
+    out, edits = tmp_path / "out", []
+    for line in ("# the printer\n", "# the scanner\n"):
+        assert run(["-i", str(file), "render", "-o", str(out)]) == 0
+        edits.append((out / path).read_bytes() + line.encode())
+        (out / path).write_bytes(edits[-1])
+        assert run(["-i", str(file), "render", "-o", str(out), *options]) == 0
+        assert f"kept as {out}/replaced/{path}" in capsys.readouterr().err
+    assert tree(out / "replaced") == {f"{path}.~1~": edits[0], path: edits[1]}
+
+
+@pytest.mark.parametrize("has_digests", [True, False])
+def test_outdated_file_is_copied_only_if_an_edit_cannot_be_ruled_out(
+    file: Path, tmp_path: Path, has_digests: bool
+) -> None:
+    out = tmp_path / "out"
+    assert run(["-i", str(file), "render", "-o", str(out)]) == 0
+    if not has_digests:
+        (out / DIGESTS_FILE).write_text("<<<<<<<")
+    file.write_text(INVENTORY.replace("10.0.100.51", "10.0.100.55"))
+    for options in (("--only", "dhcp"), ("--engine", "dhcpd")):
+        assert run(["-i", str(file), "render", "-o", str(out), *options]) == 0
+    assert (out / "replaced").exists() is not has_digests
 
 
 def test_a_foreign_file_in_the_way_is_not_touched(
