@@ -246,7 +246,7 @@ def test_failed_supply_is_silenced_and_replaced(site):
 
 def test_node_is_in_service_again_after_the_swap_of_a_drive(site):
     output = follow(site, *manual.commands("disks", "Replace a drive that the BMC reports"))
-    assert "Drive 0" in output
+    assert "Drive 1" in output, "it shares the record of the first bay"
     assert "drained" not in follow(site, "nodes node07")
 
 

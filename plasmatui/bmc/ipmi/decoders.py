@@ -26,6 +26,7 @@ from pyghmi.ipmi import fru as pyghmi_fru
 
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import pyghmi_fixes
+from plasmatui.bmc.ipmi.shared_sensors import with_shared_sensors
 from plasmatui.bmc.ipmi.status_codes import (
     INSUFFICIENT_PRIVILEGE,
     INVALID_COMMAND_CODES,
@@ -218,12 +219,14 @@ class _PyghmiCommandAdapter(pyghmi_command.Command):  # type: ignore[misc]
         if not info["code"] and info["data"] != self.sdr_info:
             self._sdr, self.sdr_info = None, bytes(info["data"])
         try:
-            return super().init_sdr()
+            sdr = super().init_sdr()
         except pyghmi_errors.IpmiException:
             if self.ipmi_session.last_completion_code != _NO_RECORD:
                 raise
             self._sdr = _EmptySdr()
             return self._sdr
+        sdr.sensors = with_shared_sensors(sdr.sensors)
+        return sdr
 
 
 class _EmptySdr:

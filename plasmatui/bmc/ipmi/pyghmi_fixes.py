@@ -17,6 +17,8 @@ from pyghmi.ipmi import command as pyghmi_command
 from pyghmi.ipmi import fru as pyghmi_fru
 from pyghmi.ipmi import sdr as pyghmi_sdr
 
+from plasmatui.bmc.ipmi.shared_sensors import parse_sharing
+
 PYGHMI_VERSION: Final = "1.6.19"
 
 _EXPECTED_SIGNATURES: Final = {
@@ -141,7 +143,9 @@ def _make_sdr_entry(self: Any, sdrbytes: bytearray) -> object:
 
 @functools.lru_cache(maxsize=4096)
 def _cached_sdr_entry(record: bytes, constants: object, maker: int, product: int) -> Any:
-    return pyghmi_sdr.SDREntry(bytearray(record), constants, False, maker, product)
+    entry = pyghmi_sdr.SDREntry(bytearray(record), constants, False, maker, product)
+    entry.sharing = parse_sharing(record)
+    return entry
 
 
 class _DisabledCache(dict[object, object]):

@@ -27,6 +27,7 @@ class Sensor:
     Attributes:
         warning, critical: upper thresholds in units; low: lower critical threshold. None if there is none.
         bits: discrete sensors: states while on and while off.
+        share_count: how many sensors its record describes, from its own number on. 0: it shares an earlier record.
     """
 
     number: int
@@ -43,6 +44,7 @@ class Sensor:
     critical: float | None = None
     low: float | None = None
     bits: tuple[int, int] | None = None
+    share_count: int = 1
 
     @property
     def discrete(self) -> bool:
@@ -100,7 +102,7 @@ def compact_record(record: int, sensor: Sensor) -> bytes:
     name = sensor.name.encode()[:16]
     body = bytes([0x20, 0, sensor.number, _BY_ENTITY[sensor.kind], sensor.number, 0x63, 0x40, sensor.kind, SPECIFIC])
     body += struct.pack("<HHH", 0x00FF, 0x00FF, 0x00FF)
-    body += bytes([0xC0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0xC0 | len(name)]) + name
+    body += bytes([0xC0, 0, 0, sensor.share_count, 0, 0, 0, 0, 0, 0, 0, 0xC0 | len(name)]) + name
     return struct.pack("<HBBB", record, 0x51, 0x02, len(body)) + body
 
 
@@ -128,8 +130,9 @@ SENSORS: tuple[Sensor, ...] = (
     Sensor(30, "Pwr Consumption", OTHER_UNITS, WATTS, factor=4, on=148, off=12, swing=6, load=260, warning=900),
     Sensor(40, "PSU1 Status", POWER_SUPPLY, bits=(0x01, 0x01)),
     Sensor(SECOND_SUPPLY, "PSU2 Status", POWER_SUPPLY, bits=(0x01, 0x01)),
-    Sensor(42, "Drive 0", DRIVE_SLOT, bits=(0x01, 0x01)),
     Sensor(43, "ACPI State", ACPI_STATE, bits=(0x01, 0x20)),
+    Sensor(44, "Drive 0", DRIVE_SLOT, bits=(0x01, 0x01), share_count=2),  # as Dell's iDRAC describes its bays
+    Sensor(45, "Drive 1", DRIVE_SLOT, bits=(0x01, 0x01), share_count=0),
 )
 
 
@@ -144,7 +147,7 @@ class Repository:
     def build(cls, sensors: tuple[Sensor, ...]) -> Repository:
         records = [
             compact_record(number, sensor) if sensor.discrete else full_record(number, sensor)
-            for number, sensor in enumerate(sensors, 1)
+            for number, sensor in enumerate((each for each in sensors if each.share_count), 1)
         ]
         records.append(fru_record(len(records) + 1, "System FRU"))
         return cls({sensor.number: sensor for sensor in sensors}, tuple(records))

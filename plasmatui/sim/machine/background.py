@@ -9,7 +9,7 @@ from plasmatui.sim.machine.identity import GATEWAY
 PAST_EVENTS = (
     (sdr.POWER_SUPPLY, 40, b"\x03\xff\xff"),
     (sdr.POWER_SUPPLY, 41, b"\x00\xff\xff"),
-    (sdr.DRIVE_SLOT, 42, b"\x00\xff\xff"),
+    (sdr.DRIVE_SLOT, 44, b"\x00\xff\xff"),
     (0x10, 0, b"\x02\xff\xff"),
     (0x1D, 0, b"\x01\xff\xff"),
     (sdr.ACPI_STATE, 43, b"\x05\xff\xff"),

@@ -337,3 +337,60 @@ async def test_serial_number_is_read_in_every_encoding(field, serial):
     bmc.table[10, 0x10] = lambda _: IpmiReply(0, bytes([len(content), 0, 0]))
     bmc.table[10, 0x11] = lambda _: IpmiReply(0, bytes([len(content)]) + content)
     assert await Helpers(bmc).model_and_serial() == ("R1", serial)
+
+
+def shared_record(name: bytes, first: int, sharing: int, offset: int = 0) -> bytes:
+    """A compact record (table 43-2) of drive bays. `sharing` has the count, and 0x10 if their names end in letters."""
+    body = bytes([0x20, 0, first, 7, 1, 0x7F, 0xC0, 0x0D, 0x6F, *bytes(6), 0xC0, 0, 0, sharing, offset, *bytes(6)])
+    body += bytes([0xC0 | len(name)]) + name
+    return struct.pack("<HBBB", first, 0x51, 2, len(body)) + body
+
+
+def bmc_with_bays(*records: bytes, states: dict[int, int]) -> BadBmc:
+    """Sensors that are not in `states` do not exist."""
+    bmc = BadBmc()
+    bmc.records = list(records)
+    bmc.table[4, 0x2D] = lambda data: (
+        IpmiReply(0, bytes([0, 0xC0, states[data[0]], 0x80])) if data[0] in states else IpmiReply(0xCB, b"")
+    )
+    return bmc
+
+
+async def test_failed_drive_in_a_later_bay_of_a_shared_record_is_a_fault_and_an_empty_bay_is_none():
+    helpers = Helpers(bmc_with_bays(shared_record(b"Drive 0", 1, 12), states={1: 0b01, 2: 0, 6: 0b11}))
+    for _ in ("read", "cached"):
+        readings = await helpers.sensors()
+        assert [each.name for each in readings] == ["Drive 0", "Drive 1", "Drive 5"]
+    reading = SensorSample(readings, NodeParts()).to_reading()
+    assert ([each.part.name for each in reading.faults], reading.problem) == (["Drive 5"], "")
+
+
+@pytest.mark.parametrize(
+    ("record", "names"),
+    [
+        (shared_record(b"Drive 15", 1, 2), ["Drive 15", "Drive 16"]),
+        (shared_record(b"HDD09", 1, 2), ["HDD09", "HDD10"]),
+        (shared_record(b"Bay", 1, 2, 5), ["Bay 5", "Bay 6"]),
+        (shared_record(b"Cage 1", 1, 2, 0x81), ["Cage 1 1", "Cage 1 2"]),
+        (shared_record(b"Bay", 1, 0x12, 25), ["Bay Z", "Bay AA"]),
+        (shared_record(b"Bay", 1, 1, 5), ["Bay"]),
+        (shared_record(b"Bay", 1, 0, 5), ["Bay"]),
+        (shared_record(b"Bay", 0xFE, 15), ["Bay 0"]),
+    ],
+    ids=["continued", "padded", "offset", "number and offset", "letters", "count 1", "count 0", "last number"],
+)
+async def test_each_sensor_of_a_shared_record_has_its_own_name(record, names):
+    bmc = bmc_with_bays(record, states=dict.fromkeys(range(256), 1))
+    assert [each.name for each in await Helpers(bmc).sensors()] == names
+
+
+async def test_sensor_with_its_own_record_is_not_replaced_by_a_shared_one():
+    records = shared_record(b"Drive 0", 1, 3), shared_record(b"Rear", 2, 1)
+    readings = await Helpers(bmc_with_bays(*records, states={1: 1, 2: 1, 3: 1})).sensors()
+    assert sorted(each.name for each in readings) == ["Drive 0", "Drive 2", "Rear"]
+
+
+async def test_event_of_a_shared_record_names_its_own_sensor():
+    bmc = bmc_with_bays(shared_record(b"Drive 0", 1, 12), states={})
+    bmc.events = [patched(event(1, 1_700_000_000, 0x0D, 0x01), {12: 6})]
+    assert [each.sensor for each in await Helpers(bmc).sel()] == ["Drive 5"]

@@ -156,7 +156,7 @@ def test_sensor_records_chain_and_describe_their_sensors() -> None:
             names[number] = name
         elif record[3] == 0x02:
             names[record[7]] = record[32:].decode()
-    assert names == {number: sensor.name for number, sensor in sdr.REPOSITORY.sensors.items()}
+    assert names == {number: sensor.name for number, sensor in sdr.REPOSITORY.sensors.items() if sensor.share_count}
     assert sdr.REPOSITORY.get(999) is None
 
 
