@@ -99,7 +99,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value | humanize }} nodes have the error {{ $labels.finding }}"
-          description: "`plasmatui health --systems` names the nodes and the remedy."
+          description: "`plasmatui health` names the nodes and the remedy."
       - alert: PlasmatuiQuorumLost
         expr: plasmatui_raft_healthy < plasmatui_raft_needed and plasmatui_raft_voters > 0
         for: 30s

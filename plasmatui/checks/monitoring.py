@@ -26,9 +26,7 @@ async def check_monitored(context: CheckContext) -> SiteCheckResult:
     for node in context.running_nodes:
         reasons = {what: why_not(node) for what, why_not in context.why_not_monitored.items()}
         lines = [f"its {what} is not monitored: {reason}" for what, reason in reasons.items() if reason]
-        found[node] = (
-            SiteCheckResult(WARNING, "; ".join(lines), "plasmatui health --systems") if lines else SiteCheckResult(OK)
-        )
+        found[node] = SiteCheckResult(WARNING, "; ".join(lines), "plasmatui health") if lines else SiteCheckResult(OK)
     return combine_results(found, "{} nodes", "no node is on")
 
 
@@ -39,7 +37,7 @@ async def check_machine_findings(context: CheckContext) -> SiteCheckResult:
         findings = machine_findings(state)
         result = {Health.OK: OK, Health.FAILED: FAILED}.get(health_of(findings), WARNING)
         reason = "; ".join(f"{each.id}: {describe(each, time.time())}" for each in findings)
-        found[node] = SiteCheckResult(result, reason, "plasmatui health --systems")
+        found[node] = SiteCheckResult(result, reason, "plasmatui health")
     return combine_results(found, "no finding on {} nodes", "the inventory has no nodes")
 
 

@@ -224,7 +224,7 @@ class NodeSystem(msgspec.Struct, frozen=True):
         joins: the first-boot units, one for each raft group that the node has a unit for.
         failed: failed units. excused: those of them that `policy.ignore_units` names.
         mirrors: a line for each fault of an array or its disks. file_systems: the same for file systems.
-        unreadable: a line for each source that could not be read.
+        unreadable: a line for each source that could not be read. unreadable_hardware: the same for sensors and SMART.
         unreached: ports of voters that it needs and does not reach, each with the fault.
         disks: their health at the last reading of SMART. Empty if that is not read.
         ssh_address, ssh_port: where SSH reaches the installed system. After a login, they include what ssh_config says.
@@ -252,6 +252,7 @@ class NodeSystem(msgspec.Struct, frozen=True):
     disks: tuple[DiskHealth, ...] = ()
     ssh_address: str = ""
     ssh_port: int = 0
+    unreadable_hardware: tuple[str, ...] = ()
 
     @property
     def unexcused(self) -> tuple[str, ...]:
@@ -455,16 +456,6 @@ def state_word(state: NodeState) -> str:
     if state.stage is not None and state.stage.ended_in_installer and not state.runs_installer:
         boot = ""
     return boot if boot == "booting" else "busy" if state.operation else boot or word
-
-
-def is_excused(state: NodeState) -> bool:
-    """Whether scripts may count a node as ok although its health is unknown.
-
-    It was switched off, drained or never a member, or an operation works on it. A node that boots without an operation
-    does not count: scripts wait until it is up.
-    """
-    word = state_word(state)
-    return word in ("drained", "off", "busy") or (word in _LABEL_BY_BOOT_OUTCOME.values() and bool(state.operation))
 
 
 def service_of(service: ServiceState | None, state: NodeState) -> str:

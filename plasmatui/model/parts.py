@@ -24,6 +24,9 @@ class Verdict(StrEnum):
     """Its BMC, its login or another source cannot be used, so a fault may go unnoticed."""
 
     WARNING = "warning"
+    UNKNOWN = "unknown"
+    """No fault is known, but the node has not been seen to be healthy. Only `assess_node` gives this."""
+
     WELL = "well"
 
 

@@ -35,7 +35,7 @@ CERTIFICATE_WARNING_SECONDS = 30 * 86400.0
 """A certificate that expires within this number of seconds is shown as a warning."""
 
 MAX_USAGE_LINES = 10
-"""Maximum number of nodes whose resource usage `health --systems` lists, the busiest first."""
+"""Maximum number of nodes whose resource usage `health` lists, the busiest first."""
 
 GLYPH_BY_ROLE = {"ok": "ok", "warning": "warning", "error": "error", "unknown": "unknown", "muted": "none"}
 
@@ -121,7 +121,7 @@ def system_state_and_role(seen: NodeSystem | None) -> tuple[str, str]:
         return "no join", "error"
     if seen.mirrors or seen.file_systems or any(disk.condition is DiskCondition.FAILING for disk in seen.disks):
         return "degraded", "error"
-    if seen.unreadable:
+    if seen.unreadable or seen.unreadable_hardware:
         return "unknown", "unknown"
     if seen.active != seen.next:
         return "drift", "warning"
@@ -259,7 +259,8 @@ def system_status_parts(glyph: Glyphs, seen: NodeSystem) -> list[TextPart]:
         parts.append((f" {glyph['error']} failed: {', '.join(seen.unexcused)} ", "role-error"))
     if seen.excused:
         parts.append((f" failed, but ignored: {', '.join(seen.excused)} ", "role-muted"))
-    parts += [(f" {glyph['unknown']} {glyph.to_displayable(line)} ", "role-unknown") for line in seen.unreadable]
+    unreadable = (*seen.unreadable, *seen.unreadable_hardware)
+    parts += [(f" {glyph['unknown']} {glyph.to_displayable(line)} ", "role-unknown") for line in unreadable]
     if seen.usage is not None:
         parts.append((f" {glyph.to_displayable(str(seen.usage))} ", "role-muted"))
         parts += _disks_summary_parts(seen)

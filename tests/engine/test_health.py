@@ -520,7 +520,7 @@ async def test_member_that_lost_its_power_is_not_ok(start: Start, inventory: Inv
         running.engine._store.apply_event("n4", "ipmi", PowerSeen(power))
 
     async def answer() -> tuple[int, bool, str | None]:
-        code, output = await command("health @worker --json")
+        code, output = await command("health @worker --services --json")
         node = json.loads(output)["nodes"]["n4"]
         assert ("power-lost" in findings(running, "n4")) == (not node["ok"])
         return code, node["ok"], node["error"] and node["error"]["id"]

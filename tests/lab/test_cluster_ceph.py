@@ -67,7 +67,7 @@ def test_a_rolling_reboot_loses_no_write_and_keeps_a_foreign_flag(rack, plasmatu
     assert rack.booted(events) == ["n1", "n2", "n3"]
     assert rack.most_out(events) == 1
     assert re.fullmatch(r"[1-9][0-9]+ written, lost: \[\]\n", (rack.dir / "writer.log").read_text())
-    assert "n2: ceph: 1 of 1 OSDs up, cordoned by somebody: noout" in plasmatui.ok("health")
+    assert "n2: ceph: 1 of 1 OSDs up, cordoned by somebody: noout" in plasmatui.ok("health --services")
 
 
 def test_daemons_are_found_by_their_hosts_whatever_their_names_and_buckets(rack, plasmatui):

@@ -26,8 +26,11 @@ def plasmatui(consul):
 
 
 def test_a_token_that_may_not_write_is_told_its_rule(plasmatui):
-    assert "5/5 voters" in plasmatui.ok("health")
-    assert 'needs key "plasmatui-replication-check" { policy = "write" }' in plasmatui("health --replication").text
+    assert "5/5 voters" in plasmatui.ok("health --services")
+    assert (
+        'needs key "plasmatui-replication-check" { policy = "write" }'
+        in plasmatui("health --services --replication").text
+    )
 
 
 def test_the_leader_can_be_drained(consul, plasmatui):
@@ -78,7 +81,7 @@ def test_a_lost_cluster_is_recovered_from_its_own_snapshot(consul, plasmatui):
     assert consul("kv/kept?raw") == '"yes"'
     consul.wait()
     plasmatui.change(services={"kv": consul.service})
-    until(lambda: "5/5 voters" in plasmatui("health").text, "the token that only the snapshot knows")
+    until(lambda: "5/5 voters" in plasmatui("health --services").text, "the token that only the snapshot knows")
 
 
 def test_servers_that_autopilot_removed_count_as_lost(consul, plasmatui):
@@ -87,19 +90,19 @@ def test_servers_that_autopilot_removed_count_as_lost(consul, plasmatui):
         until(lambda left=left: consul("status/peers").count(":8300") == left, "autopilot")
         # A leader that goes off at once takes the news with it, and autopilot never removes two failed servers of four.
         until(lambda node=node: all(consul.has_left(node, at) for at in ("n1", "n2", "n3")), "the gossip")
-    until(lambda: "3/3 voters" in plasmatui("health").text, "the rest")
+    until(lambda: "3/3 voters" in plasmatui("health --services").text, "the rest")
 
-    health = plasmatui("health")
+    health = plasmatui("health --services")
 
     assert (health.code, "not a member: n4, n5" in health.text) == (3, True)
     assert "3 of 5 voters healthy" in plasmatui.refused("power off n3 --yes")
 
 
 def test_a_lost_majority_fails(consul, plasmatui):
-    plasmatui("health")
+    plasmatui("health --services")
     for node in ("n2", "n3", "n4", "n5"):
         consul.rack[node].power("off")
 
-    health = plasmatui("health")
+    health = plasmatui("health --services")
 
     assert (health.code, "majority lost" in health.text) == (1, True)

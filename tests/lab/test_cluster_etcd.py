@@ -55,7 +55,7 @@ def firing(rack):
 
 def test_a_dead_cluster_fails_and_fires_the_alerts(etcd):
     with operator(etcd, policy={"metrics": "127.0.0.1:9108"}) as plasmatui:
-        assert "expires in 2 days" in plasmatui.ok("nodes --json") + plasmatui.ok("health") + plasmatui.ok(
+        assert "expires in 2 days" in plasmatui.ok("nodes --json") + plasmatui.ok("health --services") + plasmatui.ok(
             "nodes --json"
         )
         assert firing(etcd.rack) == []
@@ -64,9 +64,9 @@ def test_a_dead_cluster_fails_and_fires_the_alerts(etcd):
             etcd.rack[node].ssh("systemctl stop etcd.service")
         plasmatui.ok("engine stop")  # the next engine has no token, and cannot get one
 
-        until(lambda: "n3: kv: its /health says" in plasmatui("health").text, "the last member's own word")
+        until(lambda: "n3: kv: its /health says" in plasmatui("health --services").text, "the last member's own word")
         etcd.rack["n3"].ssh("systemctl stop etcd.service")
-        health = plasmatui("health")
+        health = plasmatui("health --services")
 
         assert (health.code, "3 of 3 voters are down" in health.text) == (1, True)
         assert firing(etcd.rack) == ["PlasmatuiQuorumLost", "PlasmatuiNoLeader"]
@@ -76,14 +76,14 @@ def test_any_answer_with_status_200_is_healthy_for_the_kind_http(etcd):
     plain = {"kind": "http", "port": 2381, "tls": False}
     services = {"word": plain, "long": plain | {"health": "/metrics"}}
     with Operator(etcd.rack, {"n1": "p"}, services=services, profiles={"p": {"services": list(services)}}) as plasmatui:
-        plasmatui.ok("health")
+        plasmatui.ok("health --services")
 
 
 @pytest.mark.parametrize("order", ["power reset", "run kick"])
 def test_orders_that_act_late_take_one_voter_at_a_time(etcd, order):
     events = len(etcd.rack.events())
     with operator(etcd, actions={"kick": [f"{etcd.rack.dir}/power", "reset", "{node}"]}) as plasmatui:
-        plasmatui.ok("health")
+        plasmatui.ok("health --services")
         for machine in etcd.machines:
             machine.lag = 1.0
 
@@ -97,7 +97,7 @@ def test_orders_that_act_late_take_one_voter_at_a_time(etcd, order):
 def test_a_voter_that_shuts_down_counts_as_out_after_a_cancel(etcd):
     events = len(etcd.rack.events())
     with operator(etcd) as plasmatui:
-        plasmatui.ok("health")
+        plasmatui.ok("health --services")
         soft = plasmatui.begin("power soft n1")
         plasmatui.waits(soft, "+ done Ask")
         plasmatui.ok(f"ops cancel {soft}")
@@ -115,9 +115,9 @@ def test_a_partition_keeps_the_majority_and_lets_the_lost_voter_go(etcd):
     lost = etcd.leader()
     rest = sorted({"n1", "n2", "n3"} - {lost.name})
     with operator(etcd) as plasmatui:
-        plasmatui.ok("health --replication")
+        plasmatui.ok("health --services --replication")
         lost.cut(*rest)
-        until(lambda: "2/3 voters" in plasmatui("health").text, "the next leader")
+        until(lambda: "2/3 voters" in plasmatui("health --services").text, "the next leader")
 
         assert f"2 of 3 voters healthy ({lost.name} " in plasmatui.refused(f"power off {rest[0]} --yes")
         until(lambda: plasmatui(f"power off {lost.name} --plan").code == 0, "the lost voter to be let go", 30)
@@ -155,8 +155,8 @@ def test_a_learner_needs_no_login_of_its_own(etcd):
     until(lambda: "n4, http" in etcd("member list").out, "the learner")
 
     with operator(etcd, ["n4"]) as plasmatui:
-        until(lambda: plasmatui("health").code == 0, "the learner to have caught up", 60)
-        assert "3/3 voters (+1)" in plasmatui.ok("health")
+        until(lambda: plasmatui("health --services").code == 0, "the learner to have caught up", 60)
+        assert "3/3 voters (+1)" in plasmatui.ok("health --services")
 
 
 def test_followers_that_do_not_reach_each_other_keep_their_leader(etcd):
@@ -192,7 +192,7 @@ def test_smoke_tests_report_their_figures(etcd):
 def test_a_jwt_is_renewed_after_users_have_changed(etcd):
     etcd.use_jwt()
     with operator(etcd, policy={"shared": etcd.shared}) as plasmatui:
-        plasmatui.ok("health")
+        plasmatui.ok("health --services")
         assert etcd("user add somebody:$PASSWORD").code == 0
 
         plasmatui.ok("drain n1 --yes")

@@ -50,5 +50,5 @@ def test_client_reaches_neither_raft_nor_the_store_while_health_checks_and_a_new
         profiles = {"control": {"voter": True, "services": ["kv"]}, "other": {"services": ["kv"]}}
         nodes = dict.fromkeys(("n1", "n2", "n3"), "control") | {"n4": "other"}
         with Operator(rack, nodes, services={"kv": etcd.service}, profiles=profiles) as plasmatui:
-            until(lambda: plasmatui("health").code == 0, "the learner to have caught up", 90)
-            assert "3/3 voters (+1)" in plasmatui.ok("health")
+            until(lambda: plasmatui("health --services").code == 0, "the learner to have caught up", 90)
+            assert "3/3 voters (+1)" in plasmatui.ok("health --services")

@@ -45,7 +45,7 @@ def test_not_ready_nodes_foreign_cordons_and_pods_are_shown(kube, plasmatui):
     kube.sick.add("n3")
     until(lambda: "NotReady" in kube.rack.must("kubectl get nodes"), "NotReady")
 
-    health = plasmatui("health")
+    health = plasmatui("health --services")
 
     assert health.code == 1
     assert "n3: kubernetes: NotReady" in health.text
@@ -128,7 +128,7 @@ def test_the_guard_keeps_budgets_and_the_last_node_but_lets_a_dead_one_go(kube, 
 def test_a_refused_login_is_named_with_its_remedy_and_is_never_safe(kube, plasmatui):
     kube.write_kubeconfig("wrong", "no-such-token")
     plasmatui.change(services={"kubernetes": {"kubeconfig": "wrong"}})
-    assert "must be logged in" in plasmatui("health").text
+    assert "must be logged in" in plasmatui("health --services").text
     assert "services.kubernetes.kubeconfig" in plasmatui.refused("power off n1 --yes")
 
     plasmatui.change(services={"kubernetes": {"ssh": "n4", "kubeconfig": f"{kube.rack.dir}/operator"}})

@@ -61,7 +61,7 @@ def routed_site(etcd):
 
 def wait_until_healthy(plasmatui):
     def is_healthy():
-        health = plasmatui("health")
+        health = plasmatui("health --services")
         return health.code == 0 and "3/3 voters" in health.text and "unknown" not in health.text
 
     until(is_healthy, "all services to answer")
@@ -137,7 +137,7 @@ def test_services_without_a_direct_route_are_checked_through_the_jump_host(etcd)
 
         plasmatui.change(services={"kv": etcd.service, "status": STATUS | {"port": 2382}})
         refused = f"through the jump host {gate.address}: connect failed: Connection refused"
-        until(lambda: refused in plasmatui("health").text, "the closed port to be named")
+        until(lambda: refused in plasmatui("health --services").text, "the closed port to be named")
 
 
 def test_nix_lines_for_rented_servers_admit_their_members_and_no_stranger(etcd):

@@ -61,7 +61,7 @@ def test_jobs_and_foreign_drains_are_shown(rack, plasmatui):
     job = start_job(rack, "n[1,3]")
     rack.must("scontrol update NodeName=n2 State=DRAIN Reason='bad DIMM'")
 
-    health = plasmatui.ok("health")
+    health = plasmatui.ok("health --services")
     assert "n2: slurm: idle+drain, cordoned by root: bad DIMM" in health
     assert "slurm: 3 of 3 nodes ready, 1 cordoned, 2 busy" in health
     facts = plasmatui.workload("n3", "slurm")
@@ -74,7 +74,7 @@ def test_other_states_are_shown_and_survive_a_drain(rack, plasmatui):
     job = start_job(rack, "n1", "UNLIMITED")
     rack.must("scontrol update NodeName=n2 State=DOWN Reason='Not responding to ipmi'")
     rack.must("scontrol update NodeName=n3 State=FAIL Reason='plasmatui hung it'")
-    found = plasmatui.json("health")["nodes"]
+    found = plasmatui.json("health --services")["nodes"]
     assert found["n1"]["workloads"]["slurm"]["work"] == [f"job {job} of root without a time limit"]
     assert [found[node]["workloads"]["slurm"]["cordoned_by"] for node in ("n2", "n3")] == ["root", "root"]
 

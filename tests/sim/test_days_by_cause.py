@@ -208,12 +208,14 @@ def test_recipe_finishes_a_failed_installation():
         assert day.site.type(f"health {NODE}").code == 0
 
 
-def test_health_does_not_call_a_crashing_node_ok_and_keeps_its_exit_code():
+def test_crashing_node_fails_health_unless_only_its_services_are_asked_for():
     with new_day(1, VOTERS) as day:
         happen(day, [READ, "resets", 120, READ, "resets", 120, READ])
         ran = day.site.type("health node01")
-        assert (ran.code, ran.out.splitlines()[1].split()[:2]) == (0, ["node01", "failed"]), ran
-        assert "Add --systems" in ran.err
+        assert (ran.code, ran.out.splitlines()[1].split()[:2]) == (1, ["node01", "failed"]), ran
+        ran = day.site.type("health node01 --services")
+        assert (ran.code, ran.out.splitlines()[1].split()[:2]) == (0, ["node01", "ok"]), ran
+        assert "does not include the faults above" in ran.err
 
 
 @pytest.mark.parametrize(

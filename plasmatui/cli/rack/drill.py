@@ -80,7 +80,7 @@ def _announce(drill: Drill) -> None:
         f"{len(drill.nodes)} machines are booting from the network, and one of them will fail."
         if drill.boots
         else "A running machine has a fault. As in a real rack, it can take three minutes to show.\n"
-        "Disks are read less often: `plasmatui health --systems` reads them now."
+        "Disks are read less often: `plasmatui health` reads them now."
     )
     print_note(f"\nFire drill. {happens}\nWhich node is it, and what is the finding?\n{ANSWER_HELP}")
 

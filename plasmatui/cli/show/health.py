@@ -1,9 +1,9 @@
-"""`plasmatui health`: state of the cluster's services by node, and of its raft groups."""
+"""`plasmatui health`: the health of each node and its services, and of the raft groups."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +14,16 @@ from plasmatui.cli.completion import complete_node_set
 from plasmatui.cli.engine_link import EngineStateWatcher, engine_connection, expect_reply, run_async
 from plasmatui.cli.failure import EXIT_FAILED, EXIT_OK, EXIT_SOME_FAILED
 from plasmatui.cli.node_sets import ALL_NODES, expand_plain_names, fold, select_nodes
-from plasmatui.cli.output import LiveLine, colour_lines, format_table, json_error, print_json, print_note, print_result
+from plasmatui.cli.output import (
+    LiveLine,
+    colour_lines,
+    format_table,
+    json_error,
+    print_json,
+    print_note,
+    print_result,
+    sanitise,
+)
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.health_sections import (
     judgement_json,
@@ -28,25 +37,21 @@ from plasmatui.cli.show.workloads import cluster_lines, cordon_lines, workloads_
 from plasmatui.model import wire
 from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.health import (
-    CLOCK_SKEW,
-    MISSED_UPDATE,
     ON_PURPOSE,
-    POWER_LOST,
     GroupState,
     NodeServices,
     NodeSystem,
     Replication,
     ServiceState,
     health_of,
-    is_excused,
     service_of,
     state_word,
 )
-from plasmatui.model.judgement import describe, judge
+from plasmatui.model.judgement import judge
 from plasmatui.model.messages import group_messages
-from plasmatui.model.node import Finding, NodeState
-from plasmatui.model.parts import Verdict
-from plasmatui.model.words import Health, Power
+from plasmatui.model.node import NodeState
+from plasmatui.model.node_health import NodeHealth, assess_node
+from plasmatui.model.words import Health
 from plasmatui.report import health as report
 from plasmatui.report.glyphs import PLAIN_GLYPHS
 
@@ -63,8 +68,6 @@ FLAKE_EVALUATION_TIMEOUT = 600.0
 """Time limit in seconds per node for evaluating what the flake declares."""
 
 NO_SYSTEM_MESSAGE = "No system could be checked, because no node of the set is both on and installed."
-POWER_LOST_MESSAGE = "it is off, and no operation switched it off"
-_WORD_BY_VERDICT = {Verdict.DOWN: "down", Verdict.NEEDS_PART: "needs-part"}
 _OUT_OF_SERVICE_SORT_KEY = 4
 """Place in the table of the machines that are out of service on purpose."""
 
@@ -74,14 +77,15 @@ _OUT_OF_SERVICE_SORT_KEY = 4
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.option("--watch", is_flag=True, help="Refresh on every change, until you press ctrl-c.")
 @click.option(
-    "--systems",
-    is_flag=True,
-    help="Also read each node's sensors and its system. Every finding then counts towards the exit code.",
+    "--systems/--services",
+    default=True,
+    help="By default, each node's sensors and system are read too, and their faults count. With --services, that is "
+    "done only for nodes without services.",
 )
 @click.option(
     "--declared",
     is_flag=True,
-    help="Like --systems, and also compare each system with the flake. This evaluates each node.",
+    help="Also compare each system with the flake. This evaluates each node.",
 )
 @click.option(
     "--replication",
@@ -94,15 +98,14 @@ def health(
 ) -> int:
     """Show the health of the cluster's services, and of its machines.
 
-    A site without services is always checked as with --systems.
     SET defaults to @all. Exit code 0: all is ok; 1: something failed; 3: something is degraded or unknown,
     or a node that SET names is off.
     """
     if as_json and watch:
         raise click.UsageError("--json and --watch cannot be used together")
-    return run_async(
-        _show_health(settings, node_set, _HealthOptions(as_json, watch, systems or declared, declared, replication))
-    )
+    if declared and not systems:
+        raise click.UsageError("--declared and --services cannot be used together")
+    return run_async(_show_health(settings, node_set, _HealthOptions(as_json, watch, systems, declared, replication)))
 
 
 @dataclass(frozen=True)
@@ -116,81 +119,69 @@ class _HealthOptions:
     tests_replication: bool
 
 
-@dataclass(frozen=True)
-class _MachineProblem:
-    """Why a machine does not count as ok. `id`: of a finding, or "unknown"."""
-
-    health: Health
-    id: str
-    text: str
-
-
 class _HealthWatcher(EngineStateWatcher):
-    """State of nodes, services and groups from the engine."""
+    """State of nodes, services and groups from the engine.
 
-    def __init__(self, client: EngineClient) -> None:
+    Attributes:
+        names: the selected nodes that are still in the inventory.
+        explicitly_named_nodes: those that SET names, which must not be off.
+        late_nodes: those whose check did not finish in time.
+    """
+
+    def __init__(self, client: EngineClient, names: tuple[str, ...], options: _HealthOptions) -> None:
         super().__init__(client)
+        self.names = names
+        self.options = options
         self.services: dict[str, NodeServices] = {}
         self.systems: dict[str, NodeSystem] = {}
         self.replications: tuple[Replication, ...] = ()
         self.replication_tested_at = 0.0
         self.explicitly_named_nodes: frozenset[str] = frozenset()
-        self.counts_machines = False  # whether the machines count, and not only their services
-        self.has_timed_out = False
+        self.late_nodes: set[str] = set()
         self.on_events = self._on_changes
 
-    def counted_findings(self, name: str) -> tuple[Finding, ...]:
-        """Return the findings that count for a node's result."""
-        state = self.states[name]
-        if not self.counts_machines:
-            return ()
-        # The node works, so these are only shown. A wrong clock counts where services depend on it, and report it.
-        is_clock_counted = name in self.services and self.services[name].has_clock_skew
-        only_shown = (MISSED_UPDATE,) if is_clock_counted else (MISSED_UPDATE, CLOCK_SKEW)
-        findings = (each for each in judge(state).findings if each.id not in only_shown)
-        return tuple(each for each in findings if each.id != state.console.finding or each.id == state.bmc.finding)
+    def assess_nodes(self) -> dict[str, NodeHealth]:
+        return {
+            name: assess_node(
+                self.states[name],
+                self.services.get(name),
+                self.systems.get(name),
+                time.time(),
+                only_services=not self.options.checks_systems,
+                must_be_on=name in self.explicitly_named_nodes,
+                is_late=name in self.late_nodes,
+            )
+            for name in self.names
+        }
 
-    def machine_problem(self, name: str) -> _MachineProblem | None:
-        """Return a machine's worst finding, or else why it could not be read for this command."""
-        findings = self.counted_findings(name)
-        if findings:
-            return _MachineProblem(health_of(findings), findings[0].id, describe(findings[0], time.time()))
-        state = self.states[name]
-        if not self.counts_machines or self.is_node_excused(state):
-            return None
-        if state.power.value is Power.OFF:
-            return _MachineProblem(Health.UNKNOWN, "unknown", "it is off")
-        system = self.systems.get(name)
-        if system is None or state.runs_installer or not (system.problem or system.unreadable):
-            return None
-        return _MachineProblem(Health.UNKNOWN, "unknown", system.problem or "; ".join(system.unreadable))
+    def nodes_whose_system_counts(self) -> tuple[str, ...]:
+        with_services = {name for name, each in self.services.items() if each.services}
+        return tuple(name for name in self.names if self.options.checks_systems or name not in with_services)
 
-    def is_node_excused(self, state: NodeState) -> bool:
-        """Whether a node counts as ok whatever its health. One that was asked for by name must not be off."""
-        return is_excused(state) and not (state.name in self.explicitly_named_nodes and state.power.value is Power.OFF)
-
-    async def run_checks(self, names: tuple[str, ...], options: _HealthOptions) -> None:
-        """Have the engine check these nodes, and store the results."""
+    async def run_checks(self) -> None:
+        """Have the engine check the nodes, and store the results."""
         import asyncio
 
         await self.start()
         live = LiveLine()
-        live.show(f"querying the services of {len(names)} nodes")
+        live.show(f"querying the services of {len(self.names)} nodes")
         try:
             async with asyncio.timeout(SERVICES_CHECK_TIMEOUT):
-                expect_reply(await self.client.ask(wire.LookHealth(names)), wire.Done)
+                expect_reply(await self.client.ask(wire.LookHealth(self.names)), wire.Done)
         except TimeoutError:
-            self.has_timed_out = True
+            self.late_nodes.update(self.names)
             print_note("Some services were not checked in time. Their results may be old.")
-        snapshot = expect_reply(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
-        self.counts_machines = options.checks_systems or not any(each.services for each in snapshot.services)
-        if self.counts_machines:
-            await self._check_systems(live, names, declared=options.compares_with_flake)
-        if options.tests_replication:
+        await self._load_snapshot()
+        if names := self.nodes_whose_system_counts():
+            await self._check_systems(live, names, declared=self.options.compares_with_flake)
+        if self.options.tests_replication:
             live.show("writing to the raft groups")
             self.replications = expect_reply(await self.client.ask(wire.CheckReplication()), wire.Replications).groups
             self.replication_tested_at = time.time()
         live.clear()
+        await self._load_snapshot()
+
+    async def _load_snapshot(self) -> None:
         snapshot = expect_reply(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
         self.states.update((state.name, state) for state in snapshot.states)
         self.services = {each.node: each for each in snapshot.services}
@@ -210,84 +201,77 @@ class _HealthWatcher(EngineStateWatcher):
                     await self.client.ask(wire.LookSystems(names, declared=declared, running=not declared)), wire.Done
                 )
         except TimeoutError:
-            self.has_timed_out = True
+            self.late_nodes.update(names)
             print_note("Some nodes were not checked in time.")
 
     def _on_changes(self, changes: wire.Changes) -> None:
         self.services.update((each.node, each) for each in changes.services)
         self.systems.update((each.node, each) for each in changes.systems)
+        if changes.nodes is not None:
+            in_inventory = {node.name for node in changes.nodes}
+            self.names = tuple(name for name in self.names if name in in_inventory)
 
 
 async def _show_health(settings: Settings, node_set: str, options: _HealthOptions) -> int:
     async with engine_connection(settings, read_only=not options.tests_replication) as client:
-        names = select_nodes(node_set, client.welcome.nodes)
-        watcher = _HealthWatcher(client)
+        watcher = _HealthWatcher(client, select_nodes(node_set, client.welcome.nodes), options)
         watcher.explicitly_named_nodes = frozenset(expand_plain_names(node_set))
-        await watcher.run_checks(names, options)
+        await watcher.run_checks()
+        advisor = await watcher.checked_next_step_advisor()
+        health_by_node = watcher.assess_nodes()
+        exit_code = _exit_code(watcher, health_by_node.values())
         if options.as_json:
-            advisor = await watcher.checked_next_step_advisor()
-            print_json(with_next_steps_json(_health_json(watcher, names, options), advisor))
-            return _exit_code(watcher, names)
-        shown = _health_text(watcher, names)
+            print_json(with_next_steps_json(_health_json(watcher, health_by_node), advisor))
+            return exit_code
+        shown = _health_text(watcher, health_by_node)
         print_result(shown)
-        if watcher.counts_machines:
+        if names := watcher.nodes_whose_system_counts():
             systems = [watcher.systems[name] for name in names if name in watcher.systems]
             print_result(f"\n{colour_lines(report.system_status_lines(PLAIN_GLYPHS, systems)) or NO_SYSTEM_MESSAGE}")
         if options.tests_replication and not watcher.replications:
             print_result("\nNo profile runs a raft group, so replication cannot be tested.")
         listed = {
-            each.id for name in names for each in listed_findings(watcher.states[name], watcher.counted_findings(name))
+            finding.id
+            for name, each in health_by_node.items()
+            for finding in listed_findings(watcher.states[name], each.findings)
         }
-        print_problems(await watcher.checked_next_step_advisor(), names, quoted_findings=listed.union(OF_SERVICES))
-        has_fault = any(health_of(judge(watcher.states[name]).findings) is Health.FAILED for name in names)
-        if has_fault and not watcher.counts_machines and _exit_code(watcher, names) == EXIT_OK:
-            print_note("The exit code covers only services and quorum. Add --systems to include the faults above.")
+        print_problems(advisor, watcher.names, quoted_findings=listed.union(OF_SERVICES))
+        has_fault = any(health_of(judge(watcher.states[name]).findings) is Health.FAILED for name in watcher.names)
+        if has_fault and not options.checks_systems and exit_code == EXIT_OK:
+            print_note("With --services, the exit code does not include the faults above.")
         if options.watch:
-            await _watch_health(watcher, names, shown)
-        return _exit_code(watcher, names)
+            await _watch_health(watcher, shown)
+        return exit_code
 
 
-async def _watch_health(watcher: _HealthWatcher, names: tuple[str, ...], shown: str) -> None:
+async def _watch_health(watcher: _HealthWatcher, shown: str) -> None:
     print_note("watching; press ctrl-c to stop")
+    watcher.late_nodes.clear()  # the engine monitors the nodes from now on
     while True:
         await watcher.wait_for_change()
-        text = _health_text(watcher, names)
+        text = _health_text(watcher, watcher.assess_nodes())
         if text != shown:
             shown = text
             print_result(f"\n{units.time_or_date(time.time())}\n{text}")
 
 
-def _nodes_with_services(watcher: _HealthWatcher, names: Iterable[str]) -> list[NodeServices]:
-    """Return the nodes of the set that run services."""
-    return [watcher.services[name] for name in names if name in watcher.services and watcher.services[name].services]
-
-
-def _exit_code(watcher: _HealthWatcher, names: Sequence[str]) -> int:
-    """Return the exit code. Nodes that were switched off, are drained or are being changed are no failure."""
-    nodes = [watcher.states[each.node] for each in _nodes_with_services(watcher, names)]
-    states = [Health.OK if watcher.is_node_excused(state) else state.health for state in nodes]
-    states += [group.health for group in watcher.groups]
-    states += [Health.OK if each.ok else Health.FAILED for each in watcher.replications]
-    if watcher.has_timed_out:
-        states.append(Health.UNKNOWN)
-    if watcher.counts_machines:
-        states.append(Health.OK)  # a site may have no services
-        states += [problem.health for problem in map(watcher.machine_problem, names) if problem is not None]
-    if Health.FAILED in states:
+def _exit_code(watcher: _HealthWatcher, nodes: Iterable[NodeHealth]) -> int:
+    results = {each.health for each in nodes if not each.is_ok}
+    results.update(group.health for group in watcher.groups)
+    results.update(Health.FAILED for each in watcher.replications if not each.ok)
+    if Health.FAILED in results:
         return EXIT_FAILED
-    return EXIT_OK if states and all(each is Health.OK for each in states) else EXIT_SOME_FAILED
+    return EXIT_OK if results <= {Health.OK} else EXIT_SOME_FAILED
 
 
 # --- for people ------------------------------------------------------------
 
 
-def _health_text(watcher: _HealthWatcher, names: tuple[str, ...]) -> str:
-    nodes = [watcher.services.get(name) or NodeServices(name) for name in names]
-    parts = [_service_table(watcher, nodes)]
+def _health_text(watcher: _HealthWatcher, health_by_node: Mapping[str, NodeHealth]) -> str:
+    nodes = [watcher.services.get(name) or NodeServices(name) for name in health_by_node]
+    parts = [_service_table(watcher, nodes, health_by_node)]
     problems = [
-        line
-        for each in nodes
-        for line in _problem_lines(each, watcher.states[each.node], watcher.counted_findings(each.node))
+        line for each in nodes for line in _problem_lines(each, watcher.states[each.node], health_by_node[each.node])
     ]
     if problems:
         parts.append(_merge_equal_lines(problems))
@@ -299,24 +283,19 @@ def _health_text(watcher: _HealthWatcher, names: tuple[str, ...]) -> str:
     return "\n\n".join(parts)
 
 
-def _service_table(watcher: _HealthWatcher, nodes: Sequence[NodeServices]) -> str:
+def _service_table(
+    watcher: _HealthWatcher, nodes: Sequence[NodeServices], health_by_node: Mapping[str, NodeHealth]
+) -> str:
     """Return a table of nodes and services. Nodes with equal results share a row; problems come first."""
     services = list(dict.fromkeys(each.service for node in nodes for each in node.services))
     nodes_by_cells: dict[tuple[str, ...], list[str]] = {}
     sort_key_by_cells: dict[tuple[str, ...], int] = {}
     for node in nodes:
-        state = watcher.states[node.node]
-        word, health = state_word(state), state.health
-        if word in (Health.OK, Health.UNKNOWN) and (problem := watcher.machine_problem(node.node)) is not None:
-            word = health = problem.health
-        if word == Health.OK and judge(state).verdict is Verdict.FAILED:
-            word = health = Health.FAILED
-        if word not in ON_PURPOSE:
-            word = _WORD_BY_VERDICT.get(judge(state).verdict, word)
-        cells = (word, *(_service_cell(node.service(name), state) for name in services))
+        state, result = watcher.states[node.node], health_by_node[node.node]
+        cells = (result.word, *(_service_cell(node.service(name), state) for name in services))
         nodes_by_cells.setdefault(cells, []).append(node.node)
         sort_key_by_cells[cells] = (
-            _OUT_OF_SERVICE_SORT_KEY if cells[0] in ON_PURPOSE else report.SORT_KEY_BY_HEALTH[health]
+            _OUT_OF_SERVICE_SORT_KEY if result.word in ON_PURPOSE else report.SORT_KEY_BY_HEALTH[result.health]
         )
     rows = sorted(nodes_by_cells.items(), key=lambda row: sort_key_by_cells[row[0]])
     header = ("NODE", "HEALTH", *(name.upper() for name in services))
@@ -328,15 +307,17 @@ def _service_cell(service: ServiceState | None, state: NodeState) -> str:
     return service_of(service, state) + (" !tls" if unverified else "")
 
 
-def _problem_lines(node: NodeServices, state: NodeState, counted: Sequence[Finding]) -> list[tuple[str, str]]:
+def _problem_lines(node: NodeServices, state: NodeState, result: NodeHealth) -> list[tuple[str, str]]:
     """Return the problems as (node, line)."""
     word, of_services = state_word(state), {"service-unhealthy", *(each.finding for each in node.services)}
-    lines = node_problem_lines(state, [each for each in counted if each.id not in of_services])
+    lines = node_problem_lines(state, [each for each in result.findings if each.id not in of_services])
     if word == "drained":
         lines.append((node.node, f"drained. `plasmatui undrain {node.node}` brings it back"))
     if word in ON_PURPOSE or word == "down":
         return lines
     lines += cordon_lines(state)
+    if result.why_unread and result.word == Health.UNKNOWN:
+        lines.append((node.node, sanitise(result.why_unread)))
     if word == "not booted":
         lines.append((node.node, f"{report.describe_stopped_boot(state)} -> plasmatui timeline {node.node}"))
     for each in node.services:
@@ -354,41 +335,25 @@ def _merge_equal_lines(lines: Sequence[tuple[str, str]]) -> str:
 # --- for programs ------------------------------------------------------------
 
 
-def _health_json(watcher: _HealthWatcher, names: tuple[str, ...], options: _HealthOptions) -> dict[str, Any]:
-    nodes = {name: _node_json(watcher, name) for name in names}
+def _health_json(watcher: _HealthWatcher, health_by_node: Mapping[str, NodeHealth]) -> dict[str, Any]:
+    nodes = {name: _node_json(watcher, name, each) for name, each in health_by_node.items()}
     document: dict[str, Any] = {"nodes": nodes, "groups": {group.name: _group_json(group) for group in watcher.groups}}
-    return document | {"replication": replication_json(watcher.replications)} if options.tests_replication else document
+    if watcher.options.tests_replication:
+        document["replication"] = replication_json(watcher.replications)
+    return document
 
 
-def _node_json(watcher: _HealthWatcher, name: str) -> dict[str, Any]:
+def _node_json(watcher: _HealthWatcher, name: str, result: NodeHealth) -> dict[str, Any]:
     state, services, system = watcher.states[name], watcher.services.get(name), watcher.systems.get(name)
     service_states = services.services if services is not None else ()
-    unhealthy = next((each for each in service_states if each.askable and each.status is not Health.OK), None)
-    ok = state.health is Health.OK or not service_states or watcher.is_node_excused(state)
-    error = None
-    if not ok:
-        id_ = unhealthy.finding if unhealthy is not None and unhealthy.finding else "service-unhealthy"
-        if state.health is Health.UNKNOWN and (unhealthy is None or not unhealthy.finding):
-            id_ = "unknown"
-        message = (
-            f"{unhealthy.service}: {unhealthy.message}"
-            if unhealthy is not None
-            else "none of its services can be checked from this host"
-        )
-        if state_word(state) == "down":
-            id_, message = POWER_LOST, POWER_LOST_MESSAGE
-        elif state.power.value is Power.OFF:
-            message = "it is off"
-        error = json_error(id_, f"{state.name}: {message}")
-    elif (problem := watcher.machine_problem(name)) is not None:
-        error = json_error(problem.id, f"{name}: {problem.text}")
+    error = None if result.is_ok else json_error(result.problems[0].id, f"{name}: {result.problems[0].text}")
     return {
-        "ok": error is None,
+        "ok": result.is_ok,
         "findings": [{"id": each.id, "severity": each.severity, "evidence": each.evidence} for each in state.findings],
-        "health": state.health,
+        "health": result.health,
         "power": state.power.value,
         "lifecycle": state.lifecycle,
-        **judgement_json(state),
+        **judgement_json(state, result.verdict),
         **node_system_json(services, system),
         "workloads": workloads_json(state),
         "services": {

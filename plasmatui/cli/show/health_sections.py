@@ -12,6 +12,7 @@ from plasmatui.cli.output import sanitise
 from plasmatui.model.health import POWER_LOST, NodeServices, NodeSystem, Replication
 from plasmatui.model.judgement import Fault, describe, judge
 from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.parts import Verdict
 from plasmatui.report.fault_text import build_fault_text
 from plasmatui.report.health import short_finding_word
 
@@ -34,11 +35,11 @@ def _evidence_text(state: NodeState, finding: Finding) -> str:
     return "; ".join(text.evidence) or text.fact
 
 
-def judgement_json(state: NodeState) -> dict[str, Any]:
+def judgement_json(state: NodeState, verdict: Verdict) -> dict[str, Any]:
     """Return a node's verdict with its faults, the worst first."""
     judgement = judge(state)
     return {
-        "verdict": judgement.verdict,
+        "verdict": verdict,
         "faults": [_fault_json(fault) for fault in judgement.faults],
         "silenced": [_fault_json(fault) for fault in judgement.silenced],
     }

@@ -31,9 +31,12 @@ from plasmatui.cli.times import at_option, parse_at_option, report_shown_time
 from plasmatui.model import wire
 from plasmatui.model.event import EventLine
 from plasmatui.model.health import GroupState
+from plasmatui.model.judgement import judge
 from plasmatui.model.node import NodeState, StageState
 from plasmatui.model.node_entry import Node
+from plasmatui.model.node_health import assess_node
 from plasmatui.model.operation import OperationRecord
+from plasmatui.model.parts import Verdict
 from plasmatui.model.words import BmcStatus
 from plasmatui.report.conditions import activity_by_node
 from plasmatui.report.next_steps import NextStepAdvisor
@@ -77,7 +80,12 @@ async def _show_nodes(settings: Settings, node_set: str, as_json: bool, watch: b
         advisor = await watcher.checked_next_step_advisor()
         states = [watcher.states[name] for name in names if name in watcher.states]
         if as_json:
-            nodes = {state.name: node_state_json(state, advisor) for state in states}
+            services = {each.node: each for each in snapshot.services}
+            systems = {each.node: each for each in snapshot.systems}
+            nodes = {}
+            for state in states:
+                verdict = assess_node(state, services.get(state.name), systems.get(state.name), time.time()).verdict
+                nodes[state.name] = node_state_json(state, verdict, advisor)
             print_json(with_next_steps_json({"nodes": nodes}, advisor))
             return EXIT_OK
         operations = {record.number: record for record in snapshot.operations} | watcher.operations
@@ -94,7 +102,8 @@ async def _show_past_nodes(settings: Settings, node_set: str, as_json: bool, at:
         past = expect_reply(await client.ask(wire.AskPast(at, summaries=True)), wire.Past)
     states = [state for state in past.states if state.name in names]
     if as_json:
-        nodes = {state.name: node_state_json(state) for state in states}
+        # The journal has the faults, but not the readings that found none.
+        nodes = {state.name: node_state_json(state, judge(state).verdict) for state in states}
         print_json({"at": past.at, "known": past.silent or past.at, "nodes": nodes})
         return EXIT_OK
     report_shown_time(past)
@@ -179,7 +188,7 @@ def _stage_json(stage: StageState | None) -> dict[str, Any] | None:
     }
 
 
-def node_state_json(state: NodeState, advisor: NextStepAdvisor | None = None) -> dict[str, Any]:
+def node_state_json(state: NodeState, verdict: Verdict, advisor: NextStepAdvisor | None = None) -> dict[str, Any]:
     """Return a node's state for `--json`. `ok` is false if its BMC cannot be reached; `error` says why."""
     is_bmc_reachable = state.bmc.status in (BmcStatus.UP, BmcStatus.NONE)
     error = (
@@ -223,6 +232,6 @@ def node_state_json(state: NodeState, advisor: NextStepAdvisor | None = None) ->
             }
             for finding in state.findings
         ],
-        **judgement_json(state),
+        **judgement_json(state, verdict),
         "error": error,
     }

@@ -110,7 +110,5 @@ class Notifier:
             self._inventory().cluster, time.time(), lines
         )
         if len(unsent) > MAX_UNSENT_BYTES:
-            unsent = (
-                unsent[:MAX_UNSENT_BYTES].rpartition(b"\n")[0] + b"\nThere is more. Run `plasmatui health --systems`.\n"
-            )
+            unsent = unsent[:MAX_UNSENT_BYTES].rpartition(b"\n")[0] + b"\nThere is more. Run `plasmatui health`.\n"
         self._memory.put(UNSENT_ALERTS_KEY, unsent)

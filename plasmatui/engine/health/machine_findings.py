@@ -16,10 +16,12 @@ from msgspec.structs import replace
 
 from plasmatui.engine.health.change_probes import ChangeProbes
 from plasmatui.engine.health.check_crash_guard import CrashGuard
+from plasmatui.engine.health.disk_faults import SMART_SOURCE
 from plasmatui.engine.health.expected_state import LOGGED_IN_KEY_PREFIX, Expectations, disrupts_machine
 from plasmatui.engine.health.life_signs import LifeSignMonitor
 from plasmatui.engine.health.missed_updates import MissedUpdates
 from plasmatui.engine.health.part_faults import (
+    SENSORS_SOURCE,
     NodeParts,
     convert_legacy_findings,
     findings_by_id,
@@ -33,7 +35,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import JournalKeyValueStore
 from plasmatui.model.event import FindingCleared, FindingRaised, HealthSeen
-from plasmatui.model.evidence import accepts_login, is_cordoned, unless_future
+from plasmatui.model.evidence import accepts_login, is_cordoned
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import (
@@ -48,6 +50,7 @@ from plasmatui.model.health import (
     machine_findings,
 )
 from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.node_health import is_current_reading
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.words import INSTALLED, Health, OperationState, Power, Severity
@@ -65,9 +68,6 @@ MIN_FAILED_READINGS: Final = 3
 CRASHING_CHECK_GRACE_SECONDS: Final = 110.0
 """Seconds for which a check may crash before that is a fault."""
 
-MAX_READING_AGE: Final = 3600.0
-"""Seconds after which the reading of a system no longer shows that it is healthy."""
-
 POWER_CYCLE_GRACE_PERIOD: Final = 60.0
 """Seconds after an operation is cancelled during which a machine that is off raises no finding, because the operation's
 power cycle may still be under way. IPMI 2.0 (28.3, 28.9) requires a pause of at least a second, and lets a site set up
@@ -84,10 +84,11 @@ def _error_findings(state: NodeState) -> tuple[Finding, ...]:
 
 @dataclass
 class _FailedReadings:
-    """Readings of one source that have failed in a row. `since`: monotonic seconds."""
+    """Readings of one source that have failed in a row. `since`: monotonic seconds. `problem`: that of the last."""
 
     since: float
     count: int = 0
+    problem: str = ""
 
 
 class MachineMonitor:
@@ -173,6 +174,9 @@ class MachineMonitor:
             )
         self._save_parts(node, parts)
         self._publish_part_findings(node)
+        system, unreadable = self._store.systems.get(node), self.unreadable_hardware(node)
+        if system is not None and system.unreadable_hardware != unreadable:
+            self._store.update_system(replace(system, unreadable_hardware=unreadable))
 
     def make_crash_guard(self, check: str) -> CrashGuard:
         """Create a `CrashGuard` for the periodic check named `check`.
@@ -200,11 +204,17 @@ class MachineMonitor:
             return replace(reading, well=reading.well | {reading.source})
         failures = self._failed_readings.setdefault((node, reading.source), _FailedReadings(time.monotonic()))
         failures.count += 1
+        failures.problem = clean_line(f"{reading.source}: {reading.problem}", 400)
         if failures.count < MIN_FAILED_READINGS or time.monotonic() - failures.since < max_unreadable_seconds:
             return reading
-        text = clean_line(f"{reading.source}: {reading.problem}", 400)
-        fault = PartFault(SOURCE_UNREADABLE, Part(reading.source, PartKind.SOURCE, is_check=reading.is_check), text)
-        return replace(reading, faults=(*reading.faults, fault))
+        part = Part(reading.source, PartKind.SOURCE, is_check=reading.is_check)
+        return replace(reading, faults=(*reading.faults, PartFault(SOURCE_UNREADABLE, part, failures.problem)))
+
+    def unreadable_hardware(self, node: str) -> tuple[str, ...]:
+        """Return why the last readings of a node's sensors and of its disks' health have failed, unless silenced."""
+        ignored = self._inventory().ignore_sensors.get(node, ())
+        sources = (each for each in (SENSORS_SOURCE, SMART_SOURCE) if each not in ignored)
+        return tuple(failed.problem for each in sources if (failed := self._failed_readings.get((node, each))))
 
     def _findings_of_parts(self, node: str) -> dict[str, Finding]:
         return findings_by_id(self.known_parts(node).faults, self._inventory().ignore_sensors.get(node, ()))
@@ -373,9 +383,6 @@ class MachineMonitor:
     def _health_without_services(self, state: NodeState) -> Health:
         if not self.expects_login(state):
             return Health.UNKNOWN
-        system = self._store.systems.get(state.name)
-        now = time.time()
-        oldest = max(now - MAX_READING_AGE, unless_future(state.stage.begin, now) if state.stage else 0.0)
-        is_read = system is not None and not system.problem and system.at >= oldest
+        is_read = is_current_reading(self._store.systems.get(state.name), state, time.time())
         is_lost = state.finding(LOGIN_LOST) or state.finding(NODE_DOWN)
         return health_of(machine_findings(state)) if is_read or is_lost else Health.UNKNOWN

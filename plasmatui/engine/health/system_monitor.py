@@ -484,6 +484,7 @@ class SystemMonitor:
             return
         if not system.problem and not self._store.states[node].runs_installer:
             system = msgspec.structs.replace(system, disks=self.disk_monitor.disk_health_of(node))
+        system = msgspec.structs.replace(system, unreadable_hardware=self._machine_monitor.unreadable_hardware(node))
         with contextlib.suppress(CommandError):  # it has no address
             target = self._hosts().system(node).target
             system = msgspec.structs.replace(system, ssh_address=clean_line(target.address), ssh_port=target.port)

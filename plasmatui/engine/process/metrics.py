@@ -6,6 +6,7 @@ anything received from outside. Counters start with the engine process.
 
 from __future__ import annotations
 
+import time
 from collections import Counter as Count
 from collections import OrderedDict
 from collections.abc import Callable, Iterator
@@ -23,6 +24,7 @@ from plasmatui.model.disk_health import DiskCondition
 from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.model.judgement import judge
 from plasmatui.model.node import NodeState
+from plasmatui.model.node_health import assess_node
 from plasmatui.model.operation import OperationRecord, Order
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, OperationState, Power, Severity, Stage
@@ -274,10 +276,12 @@ class _GaugeCollector(Collector):
             if each.severity is Severity.ERROR
         )
         yield _labelled_gauge("plasmatui_errors", "Findings of the severity error that stand now.", "finding", errors)
-        judgements = [judge(state) for state in states]
-        verdicts = Count(str(each.verdict) for each in judgements)
+        services, systems, now = self._store.services, self._store.systems, time.time()
+        verdicts = Count(
+            str(assess_node(state, services.get(state.name), systems.get(state.name), now).verdict) for state in states
+        )
         yield _labelled_gauge("plasmatui_nodes_verdict", "Nodes by their worst fault.", "verdict", verdicts, Verdict)
-        faults = (fault for each in judgements for fault in each.faults if fault.verdict is Verdict.NEEDS_PART)
+        faults = (fault for state in states for fault in judge(state).faults if fault.verdict is Verdict.NEEDS_PART)
         parts = Count(str(fault.part.kind) for fault in faults if fault.part is not None)
         yield _labelled_gauge("plasmatui_parts_failed", "Parts that must be replaced or repaired.", "kind", parts)
 

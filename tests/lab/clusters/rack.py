@@ -345,7 +345,7 @@ class Operator:
         return self.json(f"{words} --yes --detach")["operation"]
 
     def workload(self, node: str, service: str):
-        return self.json("health")["nodes"][node]["workloads"][service]
+        return self.json("health --services")["nodes"][node]["workloads"][service]
 
     def pid(self) -> int | None:
         """That of the engine, if one runs."""

@@ -8,6 +8,7 @@ import re
 import signal
 import socket
 import subprocess
+import time
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -61,7 +62,7 @@ def test_nodes_json(cli: Cli, engine: Served) -> None:
     assert good == {
         "ok": True, "power": "on", "stage": None, "boot": None, "lifecycle": "enrolled", "health": "unknown",
         "flags": [], "lock": None, "notes": [], "operation": None, "findings": [], "error": None,
-        "workloads": {}, "holds_system": False, "removed_from_raft": False, "verdict": "well", "faults": [],
+        "workloads": {}, "holds_system": False, "removed_from_raft": False, "verdict": "unknown", "faults": [],
         "silenced": [], "next_step": None, "switch_ports": [],
     }  # fmt: skip
     dead = outcome.json["nodes"]["node04"]
@@ -371,7 +372,7 @@ def test_health_says_once_why_a_node_did_not_boot(cli: Cli, engine: Served) -> N
     services = tuple(NodeServices(state.name, silent) for state in states)
     engine.answers[wire.Watch] = wire.Snapshot(1, NODES, states, (), (), services=services)
     engine.answers[wire.LookHealth] = wire.Done()
-    lines = cli("health", "node[01-02]").out.splitlines()
+    lines = cli("health", "node[01-02]", "--services").out.splitlines()
     assert [line for line in lines if line.startswith(("node01:", "node02:"))] == [
         f"node01: not booted: loading initrd failed, initrd-missing: {kind.cause} -> plasmatui timeline node01",
         "node02: iam: no connection to port 1 in time",
@@ -384,18 +385,25 @@ def test_health_does_not_pass_on_old_results(cli: Cli, engine: Served, monkeypat
     services = (NodeServices("node03", (ServiceState("iam", status=Health.OK),)),)
     engine.answers[wire.Watch] = wire.Snapshot(1, NODES, (state,), (), (), services=services)
     engine.answers[wire.LookHealth] = wire.Done()
-    assert cli("health", "node03").code == 0
+    assert cli("health", "node03", "--services").code == 0
     monkeypatch.setattr(health, "SERVICES_CHECK_TIMEOUT", 0)
-    outcome = cli("health", "node03")
-    assert (outcome.code, "not checked in time" in outcome.err) == (3, True)
+    outcome = cli("health", "node03", "--services", "--json")
+    assert (outcome.code, outcome.json["nodes"]["node03"]["ok"], "not checked in time" in outcome.err) == (
+        3,
+        False,
+        True,
+    )
 
 
-def test_health_watch_follows_the_readings_of_systems() -> None:
-    watcher = health._HealthWatcher(None)
-    watcher.counts_machines, watcher.states = True, {"a": NodeState("a", power=PowerState(Power.ON))}
+def test_health_watch_follows_the_readings_of_systems_and_drops_a_removed_node() -> None:
+    name = NODES[0].name
+    watcher = health._HealthWatcher(None, (name, "removed"), SimpleNamespace(checks_systems=True))
+    watcher.states = {each: NodeState(each, power=PowerState(Power.ON)) for each in watcher.names}
     for problem in ("no answer", ""):
-        watcher._apply_changes(wire.Changes(1, systems=(NodeSystem("a", 1.0, problem),)))
-        assert bool(watcher.machine_problem("a")) is bool(problem)
+        watcher._apply_changes(wire.Changes(1, systems=(NodeSystem(name, time.time(), problem),)))
+        assert watcher.assess_nodes()[name].is_ok is not bool(problem)
+    watcher._apply_changes(wire.Changes(2, nodes=NODES))
+    assert watcher.assess_nodes().keys() == {name}
 
 
 # --- explain, completions, reset-terminal ----------------------------------------------------------------------------

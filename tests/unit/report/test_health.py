@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from plasmatui.model.boot import Stage
-from plasmatui.model.health import ServiceState, is_excused, service_of, state_word
+from plasmatui.model.health import NodeServices, ServiceState, service_of, state_word
 from plasmatui.model.node import NodeState, PowerState, StageState
+from plasmatui.model.node_health import assess_node
 from plasmatui.model.words import Health, Power
 
 
@@ -24,6 +25,7 @@ def test_a_node_without_a_system_is_not_unknown(outcome: str, operation: int, wo
     stage = StageState(next(iter(Stage)), 0.0, outcome=outcome)
     state = NodeState("node05", power=PowerState(Power.ON), stage=stage, operation=operation)
     assert state_word(state) == word
-    assert is_excused(state) == bool(operation), "a script that waits for a node waits until its system runs"
     silent = ServiceState("plasmavmc", Health.UNKNOWN, finding="service-silent")
+    is_ok = assess_node(state, NodeServices("node05", (silent,)), None, 0.0).is_ok
+    assert is_ok == bool(operation), "a script that waits for a node waits until its system runs"
     assert (service_of(silent, state) == "-") == (word in ("installer", "booting", "not booted"))
