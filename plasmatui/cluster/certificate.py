@@ -1,31 +1,43 @@
-"""Reads when a service's certificate expires, from the connection that its answer came over."""
+"""Reads how long a service's certificate is valid, from the connection that its answer came over."""
 
 from __future__ import annotations
 
 import ssl
+from dataclasses import dataclass
 from typing import Any
 
 
-def peer_certificate_expiry(connection: Any) -> float:
-    """Return the expiry time of the peer's certificate in Unix seconds, 0 if it cannot be read.
+@dataclass(frozen=True)
+class CertificateValidity:
+    """The first and the last moment of a certificate, in Unix seconds."""
+
+    valid_from: float
+    expires_at: float
+
+
+def peer_certificate_validity(connection: Any) -> CertificateValidity | None:
+    """Return the validity of the peer's certificate, or None if it cannot be read.
 
     Args:
         connection: an `ssl.SSLObject` or `ssl.SSLSocket`; None without TLS.
     """
     if connection is None:
-        return 0.0
+        return None
     try:
         parsed = connection.getpeercert()
         if parsed:
-            return float(ssl.cert_time_to_seconds(parsed["notAfter"]))
+            return CertificateValidity(
+                ssl.cert_time_to_seconds(parsed["notBefore"]), ssl.cert_time_to_seconds(parsed["notAfter"])
+            )
         data = connection.getpeercert(binary_form=True)  # the parsed form is empty if it was not verified
     except (ValueError, KeyError):
-        return 0.0
+        return None
     if not data:
-        return 0.0
+        return None
     from plasmatui.certs.read import CertificateError, parse_der
 
     try:
-        return parse_der(data).expires_at
+        certificate = parse_der(data)
     except CertificateError:
-        return 0.0
+        return None
+    return CertificateValidity(certificate.valid_from, certificate.expires_at)

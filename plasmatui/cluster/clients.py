@@ -25,6 +25,7 @@ import msgspec
 
 from plasmatui.base.http_transport import ReusingTransport
 from plasmatui.base.routing import is_loopback
+from plasmatui.cluster.certificate import CertificateValidity
 from plasmatui.cluster.connect_limiter import ConnectLimiter
 from plasmatui.cluster.endpoint import RouteFinder, ServiceEndpoint, ServiceRoute
 from plasmatui.cluster.errors import CERTIFICATE_UNTRUSTED, REQUEST_REJECTED, ServiceError, explain_network_error
@@ -54,7 +55,7 @@ class ServiceResponse:
         body: JSON with clean text (see `shapes`); None if there was none.
         is_tls_verified: False if the inventory disables certificate verification; this must be shown.
         latency_seconds: duration of the request in seconds.
-        certificate_expires_at: expiry of the certificate in Unix seconds, 0 if unknown.
+        certificate_validity: None if it is unknown.
         clock_skew_seconds: seconds that the service's clock is ahead of ours, from its `Date` header, which has whole
             seconds. None without the header; 0 if the difference can be explained by rounding and latency.
         log_hint: where the service's log is read; see `Service.hint`.
@@ -66,7 +67,7 @@ class ServiceResponse:
     body: Json
     is_tls_verified: bool
     latency_seconds: float
-    certificate_expires_at: float = 0.0
+    certificate_validity: CertificateValidity | None = None
     clock_skew_seconds: float | None = None
     log_hint: str = "its log"
 
@@ -234,7 +235,7 @@ class ClusterClients:
             decoded,
             service_entry.verify_tls is not False,
             latency,
-            reply.certificate_expires_at,
+            reply.certificate_validity,
             clock_skew_from_date(reply.date, time.time(), latency),
             service_entry.hint("journalctl -u"),
         )

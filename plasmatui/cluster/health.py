@@ -264,7 +264,7 @@ def parse_health_answer(answer: ServiceResponse, *, trust_http_status: bool = Fa
         latency_seconds=answer.latency_seconds,
         details=details,
         is_tls_verified=answer.is_tls_verified,
-        certificate_expires_at=answer.certificate_expires_at,
+        certificate_validity=answer.certificate_validity,
         clock_skew_seconds=answer.clock_skew_seconds,
     )
 

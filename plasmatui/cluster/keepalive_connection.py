@@ -34,12 +34,12 @@ _MAX_UNREAD_BYTES: Final = 256 * 1024
 
 @dataclass(frozen=True)
 class HttpReply:
-    """An answer: HTTP status, `Date` header ("" without), body, and when the certificate expires in Unix seconds."""
+    """An answer: HTTP status, `Date` header ("" without), body, and how long the certificate is valid."""
 
     status: int
     date: str
     body: bytes
-    certificate_expires_at: float
+    certificate_validity: certificate.CertificateValidity | None
 
 
 class KeepAliveConnection:
@@ -69,7 +69,7 @@ class KeepAliveConnection:
         self._connect_timeout = connect_timeout
         self.port = 0  # of the open connection
         self._stream: _TlsStream | None = None
-        self._certificate_expires_at = 0.0
+        self._certificate_validity: certificate.CertificateValidity | None = None
         self._requests_left_to_httpx: frozenset[tuple[int, str]] = (
             frozenset()
         )  # requests whose answers are not of the simplest form
@@ -157,9 +157,7 @@ class KeepAliveConnection:
                 raise httpx.RemoteProtocolError("peer closed connection without sending complete message body")
             body += piece
         stays_open = len(body) == size and fields.get("connection", "").lower() != "close"
-        return HttpReply(
-            int(first[9:12]), fields.get("date", ""), body[:size], self._certificate_expires_at
-        ), stays_open
+        return HttpReply(int(first[9:12]), fields.get("date", ""), body[:size], self._certificate_validity), stays_open
 
     async def _connect(self, port: int) -> _TlsStream:
         try:
@@ -190,7 +188,7 @@ class KeepAliveConnection:
         finally:
             release_slot()
         self.port = port
-        self._certificate_expires_at = certificate.peer_certificate_expiry(stream.tls_object)
+        self._certificate_validity = certificate.peer_certificate_validity(stream.tls_object)
         return stream
 
 

@@ -133,10 +133,10 @@ async def _send_with_httpx(transport: ReusingTransport, request: httpx.Request, 
     response = await transport.handle_async_request(request)
     try:
         stream = response.extensions.get("network_stream")
-        certificate_expires_at = (
-            certificate.peer_certificate_expiry(stream.get_extra_info("ssl_object")) if stream is not None else 0.0
+        certificate_validity = (
+            certificate.peer_certificate_validity(stream.get_extra_info("ssl_object")) if stream is not None else None
         )
-        head = HttpReply(response.status_code, response.headers.get("date", ""), b"", certificate_expires_at)
+        head = HttpReply(response.status_code, response.headers.get("date", ""), b"", certificate_validity)
         if response.headers.get("content-encoding", "identity").lower() != "identity":
             raise UnreadableBodyError("the answer is compressed although compression was not requested", head)
         data = bytearray()
@@ -144,6 +144,6 @@ async def _send_with_httpx(transport: ReusingTransport, request: httpx.Request, 
             data += chunk
             if len(data) > max_body_bytes:
                 raise UnreadableBodyError(f"the answer is longer than {max_body_bytes // 1024} KiB", head)
-        return HttpReply(head.status, head.date, bytes(data), certificate_expires_at)
+        return HttpReply(head.status, head.date, bytes(data), certificate_validity)
     finally:
         await response.aclose()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from plasmatui.cluster.certificate import CertificateValidity
 from plasmatui.model.words import Health
 
 
@@ -22,7 +23,7 @@ class ServiceHealth:
         finding_id: "certificate-expired", "certificate-untrusted", "service-silent" or "".
         remedy: what to do about it, "" for nothing.
         can_be_checked: False if the service cannot be queried from here; it does not count for the node's health then.
-        certificate_expires_at, clock_skew_seconds: expiry of its certificate, and its clock; see
+        certificate_validity, clock_skew_seconds: of its certificate and its clock; see
             `clients.ServiceResponse`.
         has_timed_out: an answer is missing, and nothing shows that the service is down.
     """
@@ -39,6 +40,6 @@ class ServiceHealth:
     finding_id: str = ""
     remedy: str = ""
     can_be_checked: bool = True
-    certificate_expires_at: float = 0.0
+    certificate_validity: CertificateValidity | None = None
     clock_skew_seconds: float | None = None
     has_timed_out: bool = False

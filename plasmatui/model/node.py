@@ -102,7 +102,7 @@ class Finding(msgspec.Struct, frozen=True):
     `subjects`: what each line of evidence is about, for findings about parts and services. `parts`: the names of the
     parts. `is_polled`: it comes from the answers of services, and not from log lines. An expired certificate or a wrong
     clock can show in either. `operation`: the number of the operation that it is about, such as a missed update; 0 for
-    none.
+    none. `is_urgent`: it is a warning that raises an alert, because little time is left.
     """
 
     id: str
@@ -115,6 +115,7 @@ class Finding(msgspec.Struct, frozen=True):
     subjects: tuple[Part, ...] = ()
     is_polled: bool = False
     operation: int = 0
+    is_urgent: bool = False
 
 
 class StageState(msgspec.Struct, frozen=True):

@@ -9,6 +9,7 @@ import msgspec
 
 from plasmatui.model.evidence import unless_future
 from plasmatui.model.health import (
+    CERTIFICATE_ENDS_SOON,
     CLOCK_SKEW,
     MISSED_UPDATE,
     ON_PURPOSE,
@@ -145,12 +146,18 @@ def _why_unread(state: NodeState, system: NodeSystem | None, now: float) -> str:
 
 
 def _counted_findings(state: NodeState, services: NodeServices, *, is_excused: bool) -> tuple[Finding, ...]:
-    # The node works, so these are only shown. A wrong clock counts where services depend on it, and report it.
-    only_shown = (MISSED_UPDATE,) if services.has_clock_skew else (MISSED_UPDATE, CLOCK_SKEW)
-    findings = (each for each in judge(state).findings if each.id not in only_shown)
-    counted = (each for each in findings if each.id != state.console.finding or each.id == state.bmc.finding)
+    counted = (each for each in judge(state).findings if not _is_only_shown(each, state, services))
     # An error, such as a dead disk, raises an alert even on a node that is out of service.
     return tuple(each for each in counted if each.severity is Severity.ERROR or not is_excused)
+
+
+def _is_only_shown(finding: Finding, state: NodeState, services: NodeServices) -> bool:
+    """Whether a node with this finding still works as it should."""
+    if finding.id == CLOCK_SKEW:  # it counts where services depend on the clock, and report it
+        return not services.has_clock_skew
+    if finding.id == CERTIFICATE_ENDS_SOON:  # a short-lived certificate always has this finding
+        return not finding.is_urgent
+    return finding.id == MISSED_UPDATE or (finding.id == state.console.finding and finding.id != state.bmc.finding)
 
 
 def _problem_of_services(state: NodeState, services: NodeServices) -> HealthProblem:

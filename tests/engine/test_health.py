@@ -12,6 +12,7 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
+from plasmatui.cluster.certificate import CertificateValidity
 from plasmatui.cluster.clients import ClusterClients, ServiceResponse
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.raft import RaftGroup, RaftGroupMember
@@ -469,9 +470,21 @@ def test_a_group_that_nobody_tells_of_is_unknown_not_lost() -> None:
 def test_certificates_that_end_soon_and_clocks_that_are_off_are_warnings() -> None:
     day = 86400.0
     found = (
-        ServiceHealth("n1", "iam", Health.OK, certificate_expires_at=100 * day, clock_skew_seconds=7.5),
-        ServiceHealth("n1", "chainfire", Health.OK, certificate_expires_at=12.5 * day, clock_skew_seconds=-6.0),
-        ServiceHealth("n1", "old", Health.OK, certificate_expires_at=-day),
+        ServiceHealth(
+            "n1",
+            "iam",
+            Health.OK,
+            certificate_validity=CertificateValidity(-10 * day, 100 * day),
+            clock_skew_seconds=7.5,
+        ),
+        ServiceHealth(
+            "n1",
+            "chainfire",
+            Health.OK,
+            certificate_validity=CertificateValidity(-10 * day, 12.5 * day),
+            clock_skew_seconds=-6.0,
+        ),
+        ServiceHealth("n1", "old", Health.OK, certificate_validity=CertificateValidity(-10 * day, -day)),
     )
     findings = service_findings(found, 0.0, should_answer=True)
     assert findings.keys() == {"certificate-ends-soon", "certificate-expired", "clock-skew"}

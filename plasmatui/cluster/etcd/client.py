@@ -20,7 +20,7 @@ import httpx
 
 from plasmatui.base.http_transport import ReusingTransport
 from plasmatui.base.tls import exception_chain, verifying_context, why_client_is_refused
-from plasmatui.cluster.certificate import peer_certificate_expiry as certificate_end
+from plasmatui.cluster.certificate import CertificateValidity, peer_certificate_validity
 from plasmatui.cluster.endpoint import ServiceEndpoint, ServiceRoute
 from plasmatui.cluster.etcd.errors import EtcdError, EtcdFailure
 from plasmatui.text import clean_line
@@ -60,8 +60,7 @@ class EtcdClient:
         route_to: chooses the routes to a client URL. Without it, all connections are direct.
 
     Attributes:
-        certificate_expiry_by_endpoint: when the certificate of each endpoint that has answered expires, in Unix
-            seconds.
+        certificate_validity_by_endpoint: how long the certificate of each endpoint that has answered is valid.
         node_by_endpoint: the node of each endpoint, for the trace.
     """
 
@@ -80,7 +79,7 @@ class EtcdClient:
         self._certificate_names_by_endpoint = {
             endpoint.rstrip("/"): list(some) for endpoint, some in (certificate_names or {}).items()
         }
-        self.certificate_expiry_by_endpoint: dict[str, float] = {}
+        self.certificate_validity_by_endpoint: dict[str, CertificateValidity | None] = {}
         self.node_by_endpoint: dict[str, str] = {}
         self._token = ""
         self._is_token_suspect = False
@@ -288,7 +287,7 @@ class EtcdClient:
                 answer, deadline_at = await endpoint.send(send, is_mutating=is_mutating)
             async with asyncio.timeout_at(deadline_at):
                 if (stream := answer.extensions.get("network_stream")) is not None:
-                    self.certificate_expiry_by_endpoint[member_url] = certificate_end(
+                    self.certificate_validity_by_endpoint[member_url] = peer_certificate_validity(
                         stream.get_extra_info("ssl_object")
                     )
                 try:

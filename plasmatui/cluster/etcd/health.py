@@ -22,7 +22,7 @@ async def read_etcd_health(clients: ClusterClients, node: str, service: Service)
     """
     etcd = await clients.etcd_client(service.name)
     begin = time.monotonic()
-    verified = service.verify_tls is not False
+    verified, url = service.verify_tls is not False, clients.etcd_url(node, service.name)
     try:
         member_status = await read_member_status(clients, etcd, node, service.name)
     except ServiceError as error:
@@ -31,7 +31,7 @@ async def read_etcd_health(clients: ClusterClients, node: str, service: Service)
         if error.http_status != 403:
             raise
         try:  # needs no login
-            why = await etcd.read_unhealthy_reason(clients.etcd_url(node, service.name))
+            why = await etcd.read_unhealthy_reason(url)
         except EtcdError as second:
             raise to_service_error(clients, second, node, service.name) from second
         status, message = (
@@ -39,7 +39,15 @@ async def read_etcd_health(clients: ClusterClients, node: str, service: Service)
             if why
             else (Health.OK, f"ok, but only etcd's user root may read the details: {error.cause}")
         )
-        return ServiceHealth(node, service.name, status, message, time.monotonic() - begin, is_tls_verified=verified)
+        return ServiceHealth(
+            node,
+            service.name,
+            status,
+            message,
+            time.monotonic() - begin,
+            is_tls_verified=verified,
+            certificate_validity=etcd.certificate_validity_by_endpoint.get(url),
+        )
     role = (
         "learner"
         if member_status.is_learner
@@ -64,5 +72,5 @@ async def read_etcd_health(clients: ClusterClients, node: str, service: Service)
         time.monotonic() - begin,
         details=details,
         is_tls_verified=verified,
-        certificate_expires_at=etcd.certificate_expiry_by_endpoint.get(clients.etcd_url(node, service.name), 0.0),
+        certificate_validity=etcd.certificate_validity_by_endpoint.get(url),
     )

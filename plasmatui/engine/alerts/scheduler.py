@@ -18,6 +18,7 @@ from plasmatui.model.evidence import NETWORK_ATTEMPT, OF_CERTIFICATES
 from plasmatui.model.expected import Expected
 from plasmatui.model.failed import ERRORS_WITH_JOURNAL, NOT_RECOVERED, FailedOperation
 from plasmatui.model.health import (
+    CERTIFICATE_ENDS_SOON,
     DISK_FULL,
     FILE_SYSTEM_FAILED,
     IN_INSTALLER,
@@ -179,8 +180,8 @@ class AlertScheduler:
             for fault in judge(state).faults:
                 if fault.finding.severity is Severity.ERROR:
                     yield AlertSubject(node, fault.finding.id, fault.part.name if fault.part else ""), fault
-                elif fault.finding.id == RESTARTED:
-                    yield AlertSubject(node, RESTARTED), fault
+                elif fault.finding.id == RESTARTED or fault.finding.is_urgent:
+                    yield AlertSubject(node, fault.finding.id), fault
 
     def _operation_faults(self, hook_since: float) -> Iterator[tuple[AlertSubject, Fault]]:
         operations = self._store.operations
@@ -371,7 +372,9 @@ class AlertScheduler:
             return FaultEnding.OUT_OF_SERVICE if is_meant_to_be_away else None
         if subject.id in _SERVICE_FINDINGS:
             return self._why_service_fault_ended(subject)
-        if subject.id in OF_CERTIFICATES:  # what does not answer shows no certificate
+        if subject.id == CERTIFICATE_ENDS_SOON and any(map(state.finding, OF_CERTIFICATES)):
+            return None  # it has expired, or its successor is no better
+        if subject.id in (*OF_CERTIFICATES, CERTIFICATE_ENDS_SOON):  # what does not answer shows no certificate
             if subject.id == "certificate-untrusted" and state.bmc.finding:
                 return None
             known = self._store.services.get(subject.node)

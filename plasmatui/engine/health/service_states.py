@@ -13,7 +13,15 @@ from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.model.evidence import end_of_boot, end_of_wait
 from plasmatui.model.expected import Expected
 from plasmatui.model.findings import FINDINGS
-from plasmatui.model.health import CLOCK_SKEW, MAX_CLOCK_SKEW, GroupState, MemberState, NodeServices, ServiceState
+from plasmatui.model.health import (
+    CERTIFICATE_ENDS_SOON,
+    CLOCK_SKEW,
+    MAX_CLOCK_SKEW,
+    GroupState,
+    MemberState,
+    NodeServices,
+    ServiceState,
+)
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import Health, Lifecycle, Power, Severity
@@ -25,7 +33,7 @@ SERVICE_FINDINGS: Final = (
     "services-not-seen",
     "certificate-expired",
     "certificate-untrusted",
-    "certificate-ends-soon",
+    CERTIFICATE_ENDS_SOON,
     CLOCK_SKEW,
     "workload-unreadable",
     "drain-ended",
@@ -40,6 +48,11 @@ MIN_LATENCY_CHANGE_MS: Final = 20.0
 
 CERTIFICATE_WARNING_SECONDS: Final = 30 * 86400.0
 """A certificate gets a warning when it expires within this many seconds."""
+
+CERTIFICATE_ALERT_SECONDS: Final = 14 * 86400.0
+CERTIFICATE_ALERT_FRACTION: Final = 0.1
+"""The warning raises an alert when less than both is left: these seconds, and this part of the certificate's lifetime.
+A short-lived certificate that renews itself does so earlier."""
 
 MIN_SKEW_CHANGE: Final = 1.0
 """Clock differences are published only if they change by this many seconds: a `Date` header has whole seconds."""
@@ -105,6 +118,7 @@ def to_node_services(
         old = before.service(each.service) if before is not None else None
         if old is not None and not _is_notable_latency_change(old.latency_ms, latency):
             latency = old.latency_ms
+        last_expiry = old.ends if old is not None else 0.0
         is_unresponsive = each.status is Health.UNKNOWN and each.finding_id == "service-silent"
         message = "the node is off" if off and is_unresponsive else each.message
         states.append(
@@ -118,7 +132,7 @@ def to_node_services(
                 "" if off and is_unresponsive else each.finding_id,
                 "" if off and is_unresponsive else clean_line(each.remedy, 300),
                 each.can_be_checked,
-                each.certificate_expires_at or (old.ends if old is not None else 0.0),
+                each.certificate_validity.expires_at if each.certificate_validity else last_expiry,
                 has_timed_out=each.has_timed_out and not off,
             )
         )
@@ -226,19 +240,27 @@ def _certificate_expiry_findings(found: Iterable[ServiceHealth], now: float) -> 
     """Return findings for certificates that have expired or expire soon."""
     days: dict[int, list[str]] = {}
     expired: dict[float, list[str]] = {}
+    is_urgent = False
     for each in found:
-        if each.certificate_expires_at and each.certificate_expires_at <= now:
-            expired.setdefault(each.certificate_expires_at, []).append(each.service)
-        elif each.certificate_expires_at and each.certificate_expires_at < now + CERTIFICATE_WARNING_SECONDS:
-            days.setdefault(int((each.certificate_expires_at - now) // 86400), []).append(each.service)
+        if (validity := each.certificate_validity) is None:
+            continue
+        left, lifetime = validity.expires_at - now, validity.expires_at - validity.valid_from
+        if left <= 0:
+            expired.setdefault(validity.expires_at, []).append(each.service)
+        elif left < CERTIFICATE_WARNING_SECONDS:
+            days.setdefault(int(left // 86400), []).append(each.service)
+            is_urgent |= left < min(CERTIFICATE_ALERT_SECONDS, CERTIFICATE_ALERT_FRACTION * lifetime)
     lines = [f"{', '.join(names)}: the certificate expires in {count} days" for count, names in sorted(days.items())]
     ended = [
         f"{', '.join(names)}: valid until {units.date_and_time(end)}, "
         "so only connections that were already open still work"
         for end, names in sorted(expired.items())
     ]
-    findings = {"certificate-expired": ended, "certificate-ends-soon": lines}
-    return {id_: _make_finding(id_, now, evidence) for id_, evidence in findings.items() if evidence}
+    findings = [
+        _make_finding("certificate-expired", now, ended),
+        replace(_make_finding(CERTIFICATE_ENDS_SOON, now, lines), is_urgent=is_urgent),
+    ]
+    return {each.id: each for each in findings if each.evidence}
 
 
 def skew_findings(skew: float | None, now: float) -> dict[str, Finding]:

@@ -372,7 +372,9 @@ findings:
     severity: warning
     cause: A service's TLS certificate expires soon.
     remedy: 'Renew the certificate before it expires: `plasmatui certs rotate NODE`.'
-    seen: The certificate of a service expires within 30 days.
+    seen: >-
+      The certificate of a service expires within 30 days. It raises an alert when less than 14 days are left, and less
+      than a tenth of its lifetime.
     example:
       - 'chainfire, flaredb, iam: it ends in 12 days'
 

@@ -7,6 +7,7 @@ import gzip
 import json
 import os
 import socket
+import time
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
@@ -50,7 +51,10 @@ async def test_it_goes_to_the_address_while_names_are_the_nodes(issuer: Issuer) 
         answer = await it.clients.get("node02", "iam", "/health")
         asked = it.servers["node02", "iam"].asked[0]
     assert (answer.status, answer.body, answer.is_tls_verified) == (200, {"status": "healthy"}, True)
-    assert answer.certificate_expires_at == pytest.approx(issuer.certificate.not_valid_after_utc.timestamp(), abs=3600)
+    assert answer.certificate_validity.valid_from == pytest.approx(time.time() - 400 * 86400, abs=3600)
+    assert answer.certificate_validity.expires_at == pytest.approx(
+        issuer.certificate.not_valid_after_utc.timestamp(), abs=3600
+    )
     assert asked.sni == f"node02.{DOMAIN}"
     assert asked.headers["host"] == f"node02.{DOMAIN}:{it.inventory.services['iam'].port}"
     assert "authorization" not in asked.headers
@@ -76,8 +80,8 @@ async def test_reads_need_no_library(issuer: Issuer, monkeypatch: pytest.MonkeyP
         answers = [await it.clients.get("node01", "iam", "/health") for _ in range(4)]
         assert it.servers["node01", "iam"].connections == 1
     assert not by_library
-    assert {(answer.status, answer.certificate_expires_at, answer.is_tls_verified) for answer in answers} == {
-        (200, answers[0].certificate_expires_at, True)
+    assert {(answer.status, answer.certificate_validity, answer.is_tls_verified) for answer in answers} == {
+        (200, answers[0].certificate_validity, True)
     }
 
 

@@ -57,7 +57,7 @@ async def test_one_connection_for_many_requests(address: str) -> None:
     service = Service(OK, OK, OK, piece=7)
     async with asking(service, address) as (line, port):
         found = [await line.get(port, "/health", "Accept: x\r\n", 100) for _ in range(3)]
-    assert found == [HttpReply(200, "now", b"{}", 0.0)] * 3
+    assert found == [HttpReply(200, "now", b"{}", None)] * 3
     assert service.connections == 1
     assert set(service.asked) == {f"GET /health HTTP/1.1\r\nHost: n1.example.com:{port}\r\nAccept: x\r\n\r\n".encode()}
 

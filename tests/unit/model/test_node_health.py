@@ -20,9 +20,9 @@ UNREAD = (False, "unknown", "unknown")
 with_and_without_services = pytest.mark.parametrize("services", [SERVICES, None], ids=["services", "no services"])
 
 
-def with_finding(state, id_):
+def with_finding(state, id_, **fields):
     kind = FINDINGS[id_]
-    return replace(state, findings=(Finding(id_, kind.severity, kind.cause, kind.remedy, NOW),))
+    return replace(state, findings=(Finding(id_, kind.severity, kind.cause, kind.remedy, NOW, **fields),))
 
 
 def assess(state, services, system, **options):
@@ -45,6 +45,12 @@ CASES = {
     "dead disk": (with_finding(UP, "mirror-degraded"), READ, (False, "needs-part", "needs-part")),
     "warning": (with_finding(UP, "restarted"), READ, (False, "degraded", "warning")),
     "missed update": (with_finding(UP, "missed-update"), READ, (True, "ok", "warning")),
+    "short-lived certificate": (with_finding(UP, "certificate-ends-soon"), READ, (True, "ok", "warning")),
+    "certificate about to expire": (
+        with_finding(UP, "certificate-ends-soon", is_urgent=True),
+        READ,
+        (False, "degraded", "warning"),
+    ),
     "off": (OFF, None, (True, "off", "well")),
     "off, with an old warning": (with_finding(OFF, "resources-low"), READ, (True, "off", "warning")),
     "lost its power": (with_finding(OFF, "power-lost"), READ, (False, "down", "down")),

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from plasmatui.cluster.certificate import CertificateValidity
 from plasmatui.cluster.service_health import ServiceHealth
 from plasmatui.engine.health.disk_faults import SMART_SOURCE, build_smart_reading
 from plasmatui.engine.health.part_faults import KnownDisk, NodeParts, findings_by_id, merge_reading_into_parts
@@ -142,7 +143,9 @@ def with_finding(state, **fields):
 
 @pytest.mark.parametrize("id_", ["certificate-expired", "clock-skew"])
 def test_cause_is_shown_only_if_it_was_concluded_from_logs(id_):
-    answer = ServiceHealth("n1", "iam", Health.OK, certificate_expires_at=1.0, clock_skew_seconds=240.0)
+    answer = ServiceHealth(
+        "n1", "iam", Health.OK, certificate_validity=CertificateValidity(0.0, 1.0), clock_skew_seconds=240.0
+    )
     polled = service_findings((answer,), 2.0, should_answer=True)[id_]
     assert text_of(NodeState("n1", findings=(polled,))).cause == ""
     logged = with_finding(node("n1", id_, stage=STOPPED), cause="The download has failed.")
