@@ -87,6 +87,7 @@ class WorkloadFacts(msgspec.Struct, frozen=True):
         work: the first few, each with what holds it: "job 12 of ada until 2026-03-01 14:00:00".
         boot: changes when the node has registered again after a boot.
         problem: why nothing is known, "" if it is. remedy: what to do about it.
+        dead_osds: those that Ceph has marked out by itself, such as "osd.3". They do not count for `ready`.
     """
 
     service: str
@@ -103,6 +104,7 @@ class WorkloadFacts(msgspec.Struct, frozen=True):
     boot: str = ""
     problem: str = ""
     remedy: str = ""
+    dead_osds: tuple[str, ...] = ()
 
     @property
     def cordoned(self) -> bool:

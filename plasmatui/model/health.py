@@ -384,6 +384,8 @@ STORAGE_MISSING: Final = "storage-missing"
 STORAGE_NOT_MOUNTED: Final = "storage-not-mounted"
 DISK_FAILING: Final = "disk-failing"
 DISK_WARNING: Final = "disk-warning"
+SMART_UNAVAILABLE: Final = "smart-unavailable"
+OSD_DEAD: Final = "osd-dead"
 UNIT_FAILED: Final = "unit-failed"
 UNIT_WARNING: Final = "unit-warning"
 

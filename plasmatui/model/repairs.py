@@ -396,6 +396,8 @@ ACTIONS: Final = {
     "file-system-failed": "Copy its data elsewhere before any reboot, then check the file system.",
     "disk-failing": "Back up any data that is not mirrored, then replace the disk.",
     "disk-warning": "Check your backups, and order a spare disk.",
+    "smart-unavailable": "Let its login run smartctl as root, or add `smart` to its `ignore_sensors`.",
+    "osd-dead": "Check its disk. Then start the OSD, or give it up with `ceph osd destroy` or `ceph osd purge`.",
     "mirror-degraded": "Replace the failed disk, unless the array is already rebuilding.",
     "storage-missing": "Stop the services that use it, so that they do not write to the root disk. Then get it back.",
     "storage-not-mounted": "Unlock or connect the disk, and mount it.",

@@ -62,6 +62,11 @@ class _Osd(msgspec.Struct, frozen=True):
     public_addr: str = ""
     state: tuple[str, ...] = ()
 
+    @property
+    def is_dead(self) -> bool:
+        """Whether Ceph itself has marked it out for being down, and nobody has destroyed it since."""
+        return not (self.up or self.placed) and "autoout" in self.state and "destroyed" not in self.state
+
 
 class _OsdMap(msgspec.Struct, frozen=True):
     fsid: str
@@ -126,13 +131,14 @@ class _CephHost:
     """The daemons of one node.
 
     Attributes:
-        osds: without those that are down and out, which were given up. osd_ids: with them.
+        osds: without those that are down and out. osd_ids: with them. dead_osd_ids: see `_Osd.is_dead`.
         in_quorum_by_monitor: whether each is in the quorum.
         unreadable_osd_ids: OSDs whose state is not understood. They count as running.
     """
 
     osds: list[_Osd] = field(default_factory=list)
     osd_ids: set[int] = field(default_factory=set)
+    dead_osd_ids: list[int] = field(default_factory=list)
     unreadable_osd_ids: list[int] = field(default_factory=list)
     in_quorum_by_monitor: dict[str, bool] = field(default_factory=dict)
     mds_names: list[str] = field(default_factory=list)
@@ -279,7 +285,7 @@ class CephWorkload:
             )
         noout = any(flag.is_set for flag in host.noout_flags)
         up = sum(osd.up for osd in host.osds)
-        words = [f"{up} of {len(host.osds)} OSDs up"] if host.noout_flags else []
+        words = [f"{up} of {len(host.osds) + len(host.dead_osd_ids)} OSDs up"] if host.noout_flags else []
         words += [
             "monitor in quorum" if voting else "monitor out of quorum" for voting in host.in_quorum_by_monitor.values()
         ]
@@ -297,6 +303,7 @@ class CephWorkload:
             ours=host.is_drained_by_us,
             count=0,
             boot=str(min((osd.up_from for osd in host.osds), default="")),
+            dead_osds=tuple(f"osd.{each}" for each in host.dead_osd_ids),
         )
 
     async def _why_not_ok_to_stop(self, kind: str, daemons: Sequence[str]) -> str:
@@ -363,6 +370,7 @@ class CephWorkload:
                 host = found.setdefault(node, _CephHost())
                 host.osds += live
                 host.osd_ids.update(osd.osd for osd in own_osds)
+                host.dead_osd_ids += (osd.osd for osd in own_osds if osd.is_dead)
                 host.unreadable_osd_ids += unreadable
                 host.in_quorum_by_monitor |= {each: each in status.quorum_names for each in own_monitors}
                 host.mds_names += daemons.mds.get(name, ())

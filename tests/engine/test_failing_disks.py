@@ -2,10 +2,12 @@
 
 import asyncio
 import json
+import time
 
 import pytest
 
 from plasmatui.model.bmc import SensorReading
+from plasmatui.model.node_health import assess_node
 from plasmatui.storage import smart
 from tests.engine import test_on_call
 from tests.engine.test_on_call import ROUND, verdict
@@ -151,14 +153,72 @@ async def test_a_disk_that_hangs_delays_no_other_reading_and_becomes_a_fault(sit
     assert await site.told(2 * ROUND) == [["PROBLEM n001: source-unreadable"]]
 
 
+def remove_smartctl(machine, probe="", platform="none"):
+    machine.outputs |= {smart.PROBE_ARGV[-1]: probe, "systemd-detect-virt": f"{platform}\n"}
+
+
+def assessed(site):
+    result = assess_node(site.store.states["n001"], None, site.store.systems["n001"], time.time())
+    return result.is_ok, result.verdict
+
+
 @pytest.mark.parametrize(("probe", "words"), [("", "pkgs.smartmontools"), ("/bin/smartctl\n1000\n", "needs root")])
-async def test_a_node_that_cannot_use_smartctl_is_well_and_the_checklist_says_why(site, machine, probe, words):
+async def test_server_that_cannot_use_smartctl_is_not_healthy_and_raises_no_alert(site, machine, probe, words):
     fit(machine, sdc=disk("SERIAL1", passed=False))
-    machine.outputs[smart.PROBE_ARGV[-1]] = probe
-    assert await faults(site) == {}
+    remove_smartctl(machine, probe)
+    assert await faults(site) == {"smart-unavailable": ("smart",)}
+    assert assessed(site) == (False, "warning")
     assert words in site.looks.disk_monitor.why_unmonitored("n001")
+    assert await site.told(2 * ROUND) == []
     site.edit(ignored="smart")
+    await faults(site)
+    assert assessed(site) == (True, "well")
     assert not site.looks.disk_monitor.why_unmonitored("n001")
+    site.edit()
+    fit(machine, sdc=disk("SERIAL1"))
+    assert await faults(site) == {}
+
+
+@pytest.mark.parametrize(
+    ("platform", "disk_name"), [("kvm", "ata-QEMU_1"), ("systemd-nspawn", "ata-ACME_1"), ("none", "mmc-SD_1")]
+)
+async def test_machine_without_disks_of_its_own_that_have_smart_needs_no_smartctl(site, machine, platform, disk_name):
+    machine.outputs["find"] = f"/dev/disk/by-id/{disk_name}\t../../sdc\n"
+    remove_smartctl(machine, platform=platform)
+    assert await faults(site) == {}
+    assert assessed(site) == (True, "well")
+
+
+async def test_volume_of_a_raid_controller_is_healthy_without_a_status(site, machine):
+    fit(machine, sdc={"model_name": "LOGICAL VOLUME"})
+    machine.outputs["systemd-detect-virt"] = "none\n"
+    assert await faults(site) == {}
+    assert assessed(site) == (True, "well")
+
+
+async def test_failing_disk_stays_a_fault_when_smartctl_is_removed(site, machine):
+    fit(machine, sdc=disk("SERIAL1", passed=False))
+    await faults(site)
+    assert await site.told(ROUND) == FAILING
+    remove_smartctl(machine)
+    assert "disk-failing" in await faults(site)
+    assert await site.told(ROUND) == []
+
+
+@pytest.mark.parametrize("source", ["smart", "sensors"])
+async def test_node_is_unknown_from_the_first_failed_reading_of_its_hardware(site, machine, source):
+    fit(machine, sdc=disk("SERIAL1"))
+    await faults(site)
+    assert assessed(site) == (True, "well")
+    if source == "smart":
+        machine.hanging = {"/dev/sdc"}
+    else:
+        machine.sensors = None
+    assert await faults(site) == {}
+    assert assessed(site) == (False, "unknown")
+    site.edit(ignored=source)
+    await faults(site)
+    assert assessed(site) == (True, "well")
 
 
 @pytest.mark.parametrize(

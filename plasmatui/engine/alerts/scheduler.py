@@ -25,6 +25,7 @@ from plasmatui.model.health import (
     LOGIN_LOST,
     MIRROR_DEGRADED,
     NODE_DOWN,
+    OSD_DEAD,
     POWER_LOST,
     RESTARTED,
     STORAGE_MISSING,
@@ -398,6 +399,11 @@ class AlertScheduler:
         services = [each for each in (known.services if known else ()) if subject.part in ("", each.service)]
         if not services:
             return FaultEnding.PART_REMOVED
+        state = self._store.states[subject.node]
+        if state.finding(OSD_DEAD) and any(
+            each.dead_osds and each.service == subject.part for each in state.facts.workloads
+        ):
+            return None  # Ceph has only stopped waiting for that OSD
         # An operation that starts or stops services hides their findings, so only their answers count.
         do_work = all(each.status in (Health.OK, Health.DEGRADED) for each in services if each.askable)
         return FaultEnding.RESOLVED if do_work else None

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from plasmatui.engine.health.part_faults import KnownDisk, NodeParts, SectorCounter
 from plasmatui.model.disk_health import DiskCondition, DiskHealth
-from plasmatui.model.health import DISK_FAILING, DISK_WARNING
+from plasmatui.model.health import DISK_FAILING, DISK_WARNING, SMART_UNAVAILABLE
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.storage.disk_contents import DiskContents
 from plasmatui.storage.smart import MAX_DISKS, SmartQueryOutcome, SmartReport
@@ -141,6 +141,13 @@ def build_smart_reading(
     healthy = accounted_for | {fault.part.name for fault in earlier if _disk_name_of(fault) in accounted_for}
     healthy -= {fault.part.name for fault in faults}
     return Reading(SMART_SOURCE, tuple(faults), frozenset(healthy), frozenset(unknown), problem="; ".join(problems))
+
+
+def build_reading_without_smartctl(parts: NodeParts, why_unusable: str, *, needs_smartctl: bool) -> Reading:
+    """Return the `Reading` of a node that cannot use smartctl. It ends no fault of a disk."""
+    fault = PartFault(SMART_UNAVAILABLE, Part(SMART_SOURCE, PartKind.SOURCE), why_unusable)
+    unknown = frozenset(each.part.name for each in _earlier_faults(parts))
+    return Reading(SMART_SOURCE, (fault,) if needs_smartctl else (), unknown=unknown)
 
 
 def _disk_name_of(fault: PartFault) -> str:

@@ -17,7 +17,6 @@ from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.disk_health import DiskHealth
-from plasmatui.model.parts import Reading
 from plasmatui.remote.isolated_queries import QUERY_TIMEOUT, run_isolated_queries, why_failed
 from plasmatui.storage import smart
 from plasmatui.storage.disk_contents import StorageLayout, read_storage_layout
@@ -101,15 +100,22 @@ class DiskMonitor:
                 each.task.cancel()
 
     def on_login(
-        self, host: Host, probe: Completed | None, configuration_hash: int, release: Callable[[], None]
+        self,
+        host: Host,
+        probe: Completed | None,
+        configuration_hash: int,
+        release: Callable[[], None],
+        *,
+        needs_smartctl: bool,
     ) -> None:
         """Start a SMART reading in the background if one is due.
 
-        If `probe` shows that smartctl is unusable, record that and end the node's SMART faults.
+        If `probe` shows that smartctl is unusable, record that. The known faults of its disks stay.
 
         Args:
             probe: the result of `smart.PROBE_ARGV`. configuration_hash: see `_NodeDiskState`.
             release: is called when the reading no longer needs the connection.
+            needs_smartctl: it has physical disks, so an unusable smartctl is a finding.
         """
         node = self._state_of(host.node)
         if probe is None or self.is_reading(host.node):
@@ -119,8 +125,8 @@ class DiskMonitor:
             self._nodes[host.node] = _NodeDiskState(why_unusable=unusable)
             self._crash_guard.record_success((host.node,))
             known = self._machine_monitor.known_parts(host.node)
-            if any(fault.part.source == SMART_SOURCE for fault in known.faults):
-                self._machine_monitor.add_readings(host.node, known, (Reading(SMART_SOURCE),), MAX_UNREADABLE_SECONDS)
+            reading = disk_faults.build_reading_without_smartctl(known, unusable, needs_smartctl=needs_smartctl)
+            self._machine_monitor.add_readings(host.node, known, (reading,), MAX_UNREADABLE_SECONDS)
             return
         if configuration_hash != node.configuration_hash:
             node = self._nodes[host.node] = _NodeDiskState(configuration_hash, disks=node.disks)

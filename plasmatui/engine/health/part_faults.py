@@ -17,7 +17,7 @@ from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.storage.expected_storage import Holdings
 
 SENSORS_SOURCE = "sensors"
-"""The `Reading.source` of the BMC's sensors. All other sources are read over SSH."""
+"""The `Reading.source` of the BMC's sensors."""
 
 MAX_REMOVED_PARTS = 64
 _LEGACY_KIND_BY_FINDING = {

@@ -392,6 +392,7 @@ class ServiceMonitor:
     def _publish_node_results(self, node: str, found: tuple[ServiceHealth, ...]) -> None:
         from plasmatui.cluster.health import node_health
         from plasmatui.cluster.service_order import stop_steps
+        from plasmatui.engine.health.dead_osds import degraded_by_dead_osds, update_osd_faults
         from plasmatui.engine.health.service_states import (
             SERVICE_FINDINGS,
             drain_findings,
@@ -405,16 +406,21 @@ class ServiceMonitor:
         )
 
         state, now = self._store.states[node], time.time()
+        expected = self.machine_monitor.expectations.expected_of(state)
+        is_downtime_expected = is_workload_downtime_expected(state, expected, now)
+        ceph = [name for name, service in self._inventory().services.items() if service.kind == "ceph"]
+        clusters = [state.facts.workload(each.service) for each in found if each.service in ceph]
+        update_osd_faults(self.machine_monitor, node, clusters, is_downtime_expected=is_downtime_expected)
+        shown = degraded_by_dead_osds(found, self._store.states[node])
         before = self._store.services.get(node)
-        after = to_node_services(node, found, before, state.power.value is Power.OFF)
+        after = to_node_services(node, shown, before, state.power.value is Power.OFF)
         self._track_responsiveness(node, state, found, now)
         if before is not None and _service_statuses(before) != _service_statuses(after):
             self._changed_at[node] = time.monotonic()
         self._store.update_services(after)
-        expected = self.machine_monitor.expectations.expected_of(state)
         wrong = should_services_answer(state, expected, self._last_answer_time(node), now)
         out = expected.is_out_of_service
-        health = node_health(found)
+        health = node_health(shown)
         if out and health is not Health.OK:
             health = Health.UNKNOWN
         down = {
@@ -426,7 +432,7 @@ class ServiceMonitor:
             if each.can_be_checked and each.status is not Health.UNKNOWN and each.service not in down
         )
         running = [step.service for step in stop_steps(answering, self._inventory())] if out else []
-        excused = down if is_workload_downtime_expected(state, expected, now) else set()
+        excused = down if is_downtime_expected else set()
         judged = [each for each in found if each.service not in excused]
         findings = service_findings(judged, now, should_answer=wrong, is_out_of_service=out)
         failures = self._store.failed_operations if running else ()
@@ -439,13 +445,13 @@ class ServiceMonitor:
             self._store.apply_event(
                 node,
                 EVENT_SOURCE,
-                HealthSeen(health, summarize_unhealthy_services(found) if health is not Health.UNKNOWN else ""),
+                HealthSeen(health, summarize_unhealthy_services(shown) if health is not Health.UNKNOWN else ""),
             )
         self.machine_monitor.note_services_read(
             node, [each.service for each in found if each.status in _WORKING_STATUSES]
         )
         self.machine_monitor.update_findings(node)
-        if should_become_active(state, health):
+        if should_become_active(state, node_health(found)):
             self._store.apply_event(node, EVENT_SOURCE, LifecycleChanged(Lifecycle.ACTIVE))
 
     def _is_off(self, node: str) -> bool:

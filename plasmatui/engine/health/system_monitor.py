@@ -59,7 +59,7 @@ from plasmatui.remote.lldp import LLDP_ARGV, parse_switch_ports
 from plasmatui.remote.system_facts import read_facts
 from plasmatui.remote.units import is_ignored
 from plasmatui.storage.full_threshold import MIN_FREE_FRACTION
-from plasmatui.storage.smart import PROBE_ARGV
+from plasmatui.storage.smart import PROBE_ARGV, VIRTUALISATION_ARGV, has_physical_disks
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:  # asyncssh takes a fifth of a second
@@ -613,19 +613,24 @@ class SystemMonitor:
             probe_argv(ports),
             _raft_join_journalctl_argv(groups),
             PROBE_ARGV,
+            VIRTUALISATION_ARGV,
             LLDP_ARGV,
             DATE_ARGV,
             *INSPECTION_COMMANDS,
         )
         asked_at = time.time()
-        usage, reached, joins, smartctl, neighbours, date, *answers = await run_isolated_queries(host, programs)
+        usage, reached, joins, smartctl, virtual, neighbours, date, *answers = await run_isolated_queries(
+            host, programs
+        )
         clock = parse_offset(output_of(date), asked_at, time.time())
         with log_and_ignore_crash(f"the LLDP neighbours of {node}"):
             self._machine_monitor.switch_ports.record_neighbours(node, parse_switch_ports(output_of(neighbours)))
         examination = await self._inspector.inspect(node, host, answers, state.boot_id)
         storage = examination.storage
         if state.kind is not SystemKind.INSTALLER and node in self._store.nodes:
-            self.disk_monitor.on_login(host, smartctl, hash((state.boot_id, storage.disk_names)), release)
+            configuration_hash = hash((state.boot_id, storage.disk_names))
+            needs_smartctl = has_physical_disks(virtual, storage.disk_names)
+            self.disk_monitor.on_login(host, smartctl, configuration_hash, release, needs_smartctl=needs_smartctl)
         failed = () if examination.units is None else examination.units.failed
         excused = tuple(unit for unit in failed if is_ignored(unit, inventory.policy.ignore_units))
         shown = tuple(sorted(failed, key=excused.__contains__))[:MAX_FAILURES_SHOWN]

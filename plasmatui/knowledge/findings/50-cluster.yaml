@@ -226,6 +226,30 @@ findings:
     example:
       - 'sdb (MODEL, serial number ZA12): its pending sectors have grown from 0 to 8; it holds /srv (no mirror covers it)'
 
+  - id: smart-unavailable
+    title: disk health unknown
+    severity: warning
+    cause: The health of the node's disks cannot be read, so a failing disk would go unnoticed.
+    remedy: >-
+      Install smartmontools on the node, and give its login sudo without a password. To do without, add `smart` to the
+      node's `ignore_sensors`.
+    seen: A physical machine with SATA, SAS or NVMe disks has no `smartctl`, or its login cannot run that as root.
+    example:
+      - smartctl needs root; give the node's login sudo without a password
+
+  - id: osd-dead
+    title: Ceph OSD dead
+    severity: error
+    machine: disk
+    verdict: needs-part
+    cause: An OSD stayed down, so Ceph has marked it out and moves its data elsewhere.
+    remedy: >-
+      Check its disk, and start it again. To give it up, run `ceph osd destroy` or `ceph osd purge`. To silence the
+      fault, add the OSD's name to the node's `ignore_sensors`.
+    seen: '`ceph osd dump` has it as down, with the state `autoout`. An OSD that a person has taken out does not count.'
+    example:
+      - osd.3 is down, and Ceph has marked it out
+
   - id: storage-missing
     title: storage missing
     severity: error

@@ -126,12 +126,16 @@ class Slurm(_Cluster):
 
 
 class Ceph(_Cluster):
-    """Each node has one OSD, and the first three have a monitor. Without their quorum, ceph times out."""
+    """Each node has one OSD, and the first three have a monitor. Without their quorum, ceph times out.
+
+    `second_osd`: the keys `up`, `in` and `state` of one more OSD on the last node, or None.
+    """
 
     def __init__(self, site, patch):
         super().__init__(site, patch)
         self._noout, self._keys = set(), {}
         self._maps = []
+        self.second_osd = None
 
     def give_work(self, node):
         self._noout.discard(node)
@@ -148,12 +152,12 @@ class Ceph(_Cluster):
             await asyncio.sleep(10)
             return Completed(1, b"", b"[errno 110] RADOS timed out (error connecting to the cluster)\n")
         up = [node for node in nodes if self._is_ready(node)]
-        osdmap = (up, quorum, sorted(self._noout), [*map(self._boots, nodes)])
+        osdmap = (up, quorum, sorted(self._noout), [*map(self._boots, nodes)], self.second_osd)
         if self._maps[-1:] != [osdmap]:
             self._maps.append(osdmap)
         if "ok-to-stop" in words:
             running, needed = (quorum, 2) if words[0] == "mon" else (up, len(nodes) - 1)
-            stopped = {name if words[0] == "mon" else nodes[int(name)] for name in words[2:]}
+            stopped = {name if words[0] == "mon" else nodes[min(int(name), len(nodes) - 1)] for name in words[2:]}
             if len(set(running) - stopped) < needed:
                 return Completed(16, b"", b"Error EBUSY: unsafe to stop at this time\n")
         self._change(words)
@@ -174,14 +178,24 @@ class Ceph(_Cluster):
         numbered = list(enumerate(nodes))
         osds = [{"osd": n, "up": int(node in up), "in": 1, "up_from": 5 + self._boots(node)} for n, node in numbered]
         flags = {node: ["noout"] for node in self._noout}
-        hosts = [{"id": -2 - n, "name": node, "type": "host", "children": [n]} for n, node in numbered]
+        ids_by_node = {node: [n] for n, node in numbered}
+        if self.second_osd is not None:
+            osds.append({"osd": len(nodes), "up_from": 5, **self.second_osd})
+            ids_by_node[nodes[-1]].append(len(nodes))
+        hosts = [{"id": -2 - n, "name": node, "type": "host", "children": ids_by_node[node]} for n, node in numbered]
         return {
             "config-key dump": self._keys,
             "status": {"fsid": "f", "quorum_names": quorum, "osdmap": {"epoch": epoch}, "monmap": {"epoch": 1}},
-            "osd dump": {"fsid": "f", "epoch": epoch, "crush_version": 1, "osds": osds, "crush_node_flags": flags},
+            "osd dump": {
+                "fsid": "f",
+                "epoch": epoch,
+                "crush_version": len(osds),
+                "osds": osds,
+                "crush_node_flags": flags,
+            },
             "osd tree": {"nodes": hosts},
             "mon dump": {"fsid": "f", "epoch": 1, "mons": [{"name": node} for node in nodes[:3]]},
-            "node ls": {"mon": {node: [node] for node in nodes[:3]}, "osd": {node: [n] for n, node in numbered}},
+            "node ls": {"mon": {node: [node] for node in nodes[:3]}, "osd": ids_by_node},
         }.get(question, {})
 
 

@@ -382,3 +382,17 @@ async def test_a_ceph_host_is_drained_while_it_has_noout(answers, cluster_of):
     assert "noout" in await cluster_of("ceph").why_not_drained("n1")
     noout(answers, ours=False)
     assert await cluster_of("ceph").why_not_drained("n1") == ""
+
+
+@pytest.mark.parametrize(
+    ("state", "dead"), [(["autoout", "exists"], ("osd.3",)), (["exists"], ()), (["autoout", "destroyed", "exists"], ())]
+)
+async def test_only_an_osd_that_ceph_itself_marked_out_is_dead_and_its_node_stays_ready(
+    answers, cluster_of, state, dead
+):
+    ceph(answers)
+    answers["osd dump"]["osds"].append({"osd": 3, "up": 0, "in": 0, "up_from": 2, "state": state})
+    answers["node ls"]["osd"]["n1"].append(3)
+    facts = (await cluster_of("ceph").read_facts())["n1"]
+    assert (facts.ready, facts.dead_osds) == (True, dead)
+    assert facts.status.startswith(f"1 of {1 + len(dead)} OSDs up")
