@@ -7,7 +7,7 @@ import time
 from plasmatui import units
 from plasmatui.base import process
 from plasmatui.checks.context import CheckContext
-from plasmatui.checks.result import FAILED, OK, WARNING, SiteCheckResult, combine_results
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, SiteCheckResult, combine_results
 from plasmatui.model.health import health_of, machine_findings
 from plasmatui.model.judgement import describe
 from plasmatui.model.words import Health
@@ -37,6 +37,9 @@ async def check_machine_findings(context: CheckContext) -> SiteCheckResult:
         findings = machine_findings(state)
         result = {Health.OK: OK, Health.FAILED: FAILED}.get(health_of(findings), WARNING)
         reason = "; ".join(f"{each.id}: {describe(each, time.time())}" for each in findings)
+        why_unread = context.why_not_monitored.get("system")
+        if result is OK and state.holds_system and why_unread is not None and (why := why_unread(node)):
+            result, reason = UNKNOWN, f"its system was not read: {why}"
         found[node] = SiteCheckResult(result, reason, "plasmatui health")
     return combine_results(found, "no finding on {} nodes", "the inventory has no nodes")
 

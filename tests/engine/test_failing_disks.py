@@ -205,6 +205,14 @@ async def test_failing_disk_stays_a_fault_when_smartctl_is_removed(site, machine
     assert await site.told(ROUND) == []
 
 
+async def test_node_is_unknown_while_the_first_reading_of_its_disks_is_overdue(site, machine):
+    await site.restart(rounds=False)
+    fit(machine, **{f"sd{letter}": disk(letter) for letter in "cdef"})
+    machine.hanging = {f"/dev/sd{letter}" for letter in "cdef"}
+    await faults(site)
+    assert assessed(site) == (False, "unknown")
+
+
 @pytest.mark.parametrize("source", ["smart", "sensors"])
 async def test_node_is_unknown_from_the_first_failed_reading_of_its_hardware(site, machine, source):
     fit(machine, sdc=disk("SERIAL1"))

@@ -127,6 +127,15 @@ def test_the_checklist_names_a_node_that_cannot_be_watched(site):
     assert "node02" not in output
 
 
+def test_the_checklist_does_not_call_an_unread_system_healthy(site, messages):
+    assert site.cli("check", "--online", "--only", "node-health").code == 0
+    site.rack.fault("node01", "ssh-refused")
+    site.stop_engine()  # its connections would still work
+    site.engine()
+    done = site.cli("check", "--online", "--only", "node-health")
+    assert (done.code, "node01: its system was not read" in done.out, "node02" in done.out) == (1, True, False), done
+
+
 def test_health_of_one_node_logs_in_to_no_other(site, messages):
     assert site.cli("health", "node01").code == 0
     assert store(site).systems.keys() == {"node01"}

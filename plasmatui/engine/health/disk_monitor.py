@@ -17,6 +17,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.disk_health import DiskHealth
+from plasmatui.model.parts import Reading
 from plasmatui.remote.isolated_queries import QUERY_TIMEOUT, run_isolated_queries, why_failed
 from plasmatui.storage import smart
 from plasmatui.storage.disk_contents import StorageLayout, read_storage_layout
@@ -89,10 +90,17 @@ class DiskMonitor:
         self._state_of(node).next_reading_at = float("-inf")
 
     async def wait_for_reading(self, node: str) -> None:
-        """Wait up to `WAIT_TIMEOUT` seconds for the node's running SMART reading, if there is one."""
+        """Wait up to `WAIT_TIMEOUT` seconds for the node's running SMART reading, if there is one.
+
+        If the first one takes longer, the disks count as unreadable until it ends.
+        """
         task = self._state_of(node).task
         if task is not None:
             await asyncio.wait([task], timeout=WAIT_TIMEOUT)
+        if self.is_reading(node) and not self.disk_health_of(node) and node in self._store.nodes:
+            overdue = Reading(SMART_SOURCE, problem=f"the disks were not read within {WAIT_TIMEOUT:g} s")
+            known = self._machine_monitor.known_parts(node)
+            self._machine_monitor.add_readings(node, known, (overdue,), MAX_UNREADABLE_SECONDS)
 
     def close(self) -> None:
         for each in self._nodes.values():
