@@ -22,6 +22,7 @@ from plasmatui.pxe.render.output import RENDERER_BY_DHCP_SERVER, RenderRequest
 from plasmatui.pxe.render.site import make_site
 from tests.support.pxe_clients import INVENTORY
 from tests.support.released_flakes import released_site, replace_in
+from tests.unit.operations.install.test_data_disks import encrypt
 
 pytestmark = [pytest.mark.lab, pytest.mark.needs("nix-instantiate")]
 NIXPKGS = Path(__file__).parents[1] / "support/nix/nixpkgs.nix"
@@ -205,6 +206,22 @@ def test_data_disks_of_an_encrypted_node_are_opened_with_a_key_on_its_root(tmp_p
         f"crypted-data{number} /dev/disk/by-id/{name} /etc/cryptsetup-keys.d/data.key luks,discard,nofail"
         for number, name in enumerate("ab", start=1)
     ]
+
+
+@pytest.mark.needs("cryptsetup", "blkid", "mkswap")
+def test_layout_itself_refuses_to_encrypt_a_data_disk_with_other_contents(tmp_path: Path) -> None:
+    node = evaluate(put(tmp_path, inventory() + ENCRYPTED))["sealed"]
+    hook, image = node["disko"]["devices"]["disk"]["crypted-data1"]["content"]["preCreateHook"], tmp_path / "image"
+
+    def status() -> int:
+        return subprocess.call(["bash", "-ec", f"device={image}\n{hook}"])
+
+    image.write_bytes(bytes(20 << 20))
+    assert status() == 0
+    subprocess.run(["mkswap", "--quiet", image], check=True)
+    assert status() == 1
+    encrypt(image, "secret")
+    assert status() == 0
 
 
 def test_hardware_that_an_installation_read_is_taken_in(tmp_path: Path) -> None:

@@ -16,7 +16,8 @@ LAYOUT_NIX_FUNCTION: Final = """(devices: let
     each = v: if b.isList v then map part v else b.mapAttrs (_: part) v;
     part = v:
       only [ "type" "device" "destroy" "size" "start" "end" "priority" "vg" "lvm_type" "format" "label" ] v
-      // only [ "name" "pool" ] v // { arguments = b.unsafeDiscardStringContext (toString (v.extraArgs or "")); }
+      // only [ "name" "pool" "passwordFile" ] v
+      // { arguments = b.unsafeDiscardStringContext (toString (v.extraArgs or "")); }
       // b.mapAttrs (_: part) (only [ "content" ] v)
       // b.mapAttrs (_: each) (only [ "partitions" "lvs" ] v);
   in b.mapAttrs (_: each) (only [ "disk" "lvm_vg" "mdadm" ] devices))"""
@@ -44,6 +45,7 @@ class LayoutPart(msgspec.Struct, frozen=True):
     vg: str = ""
     name: str = ""
     pool: str = ""
+    password_file: str = msgspec.field(default="", name="passwordFile")
     arguments: str = ""
     lvm_type: str = ""
     format: str | None = ""

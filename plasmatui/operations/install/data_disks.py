@@ -6,10 +6,13 @@ disko formats such a disk, or a partition of it, if it has no file system or oth
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from plasmatui.base.files import read_text_or_empty
+from plasmatui.inventory import initrd
 from plasmatui.nix.disks.blank import Occupancy, blanking_command, occupancy_of
 from plasmatui.nix.disks.disks import BlockDevice, Disk, find_disk, stable_name
 from plasmatui.nix.disks.kept_disks import devices_to_format, why_data_at_risk
@@ -26,6 +29,9 @@ READ_TIMEOUT: Final = 60.0
 
 FORMAT_ANSWER: Final = "format"
 """Answer that allows formatting a data disk which is not known to be blank."""
+
+_WRONG_PASSPHRASE_STATUS: Final = 2
+"""The exit status of cryptsetup(8)."""
 
 _PLAIN_DISK_ADVICE: Final = (
     "To keep it unencrypted with a generated flake, add `encrypt_data_disks: {MOUNT_POINT: false}` to the node. "
@@ -81,6 +87,38 @@ def check_kept_disks(node: str, layout: Layout, present_disks: Sequence[Disk]) -
                 )
             kept[device.device] = disk
     return kept
+
+
+async def check_passphrases(
+    node: str, host: Host, layout: Layout, present_disks: Sequence[Disk], key_files: Mapping[str, str]
+) -> None:
+    """Check that the kept disks with LUKS open with their passphrases. disko would find that out after the wipe.
+
+    Args:
+        key_files: the file on this host, by the path at which disko reads it.
+
+    Raises:
+        NodeFailedError: "data-disk-differs".
+    """
+    for part in layout.disk.values():
+        if part.destroy or part.content is None or part.content.password_file not in key_files:
+            continue
+        file = Path(key_files[part.content.password_file])
+        for disk in find_disk(part.device, present_disks):
+            if disk.signature == "crypto_LUKS" and await _rejects_passphrase(host, disk, file):
+                text = f"{node}: {part.device} ({disk.title}) is encrypted, but {file} does not open it"
+                remedy = f"Add that passphrase with `cryptsetup luksAddKey {part.device}` on the machine."
+                raise NodeFailedError("data-disk-differs", text, remedy=remedy)
+
+
+async def _rejects_passphrase(host: Host, disk: Disk, file: Path) -> bool:
+    text = await asyncio.to_thread(read_text_or_empty, file)
+    passphrase = initrd.passphrase_in(text.encode(errors="surrogateescape"))
+    if not passphrase:  # it is not one line, so disko decides
+        return False
+    argv = ("cryptsetup", "open", "--test-passphrase", "--key-file", "-", disk.path)
+    ran = await run_with_retries(host, argv, timeout=READ_TIMEOUT, sudo=True, input=passphrase)
+    return ran.status == _WRONG_PASSPHRASE_STATUS
 
 
 async def read_devices_to_format(host: Host, layout: Layout, present_disks: Sequence[Disk]) -> list[DeviceToFormat]:

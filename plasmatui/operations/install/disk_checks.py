@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -39,6 +39,7 @@ from plasmatui.nix.nixos_anywhere import OS_RELEASE_ARGV, is_nixos_installer
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.install.data_disks import (
     check_kept_disks,
+    check_passphrases,
     confirm_formatting,
     read_device_occupancy,
     read_devices_to_format,
@@ -187,7 +188,12 @@ async def disks_from_installer(node: str, site: SiteAccess) -> tuple[tuple[Disk,
 
 
 async def check_disks_to_wipe(
-    work: NodeWork, layout: Layout, confirmed: tuple[Disk, ...], *, wiped: bool
+    work: NodeWork,
+    layout: Layout,
+    confirmed: tuple[Disk, ...],
+    *,
+    wiped: bool,
+    key_files: Iterable[tuple[str, str]] = (),
 ) -> tuple[nix_disks.Disk, ...]:
     """Check that the disks that disko would wipe match the inventory and the `confirmed` disks, and return them.
 
@@ -195,6 +201,7 @@ async def check_disks_to_wipe(
 
     Args:
         wiped: an earlier run wiped them already; nothing is asked then.
+        key_files: `NodeSecrets.keys`.
 
     Raises:
         NodeFailedError: with the finding that explains why they must not be wiped.
@@ -205,6 +212,7 @@ async def check_disks_to_wipe(
     if wiped or work.history.was_started_earlier("disko"):  # disko may have activated the layout's swap
         there = tuple(replace(disk, mounted=tuple(at for at in disk.mounted if at != "[SWAP]")) for disk in there)
     kept = check_kept_disks(work.node, layout, there)
+    await check_passphrases(work.node, host, layout, there, dict(key_files))
     formatted = [] if wiped else await read_devices_to_format(host, layout, there)
     for name, data in kept.items():
         if all(each.disk != data for each in formatted):

@@ -359,7 +359,7 @@ async def install_prepared(work: NodeWork, prepared: PreparedInstall, confirmed:
 
         async def check() -> tuple[LayoutDisksSnapshot, tuple[nix_disks.Disk, ...]]:
             return await read_layout_disks(work, layout), await check_disks_to_wipe(
-                work, layout, confirmed, wiped=wiped
+                work, layout, confirmed, wiped=wiped, key_files=prepared.secrets.keys
             )
 
         checked, disks = await work.run_read_step("check-disks", check)

@@ -23,6 +23,11 @@ SIZE = 10**10
 XFS = {"type": "filesystem", "format": "xfs"}
 
 
+def encrypt(path, passphrase):
+    cheap = ("--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000")
+    subprocess.run(["cryptsetup", "-q", "luksFormat", *cheap, path, "-"], input=passphrase.encode(), check=True)
+
+
 class Machine:
     """An installer with the system disk sda and the data disk sdb, which have no serial numbers. cmp is real."""
 
@@ -42,7 +47,9 @@ class Machine:
             file.seek(offset)
             file.write(b"\x01")
 
-    async def run(self, argv, **_):
+    async def run(self, argv, **options):
+        if argv[0] == "cryptsetup":
+            return Completed(subprocess.run(argv, input=options["input"]).returncode, b"", b"its words")  # noqa: ASYNC221
         if argv == LSBLK_ARGV:
             return Completed(0, json.dumps({"blockdevices": [self.sda, self.sdb]}).encode())
         return Completed(subprocess.call(argv) if argv[0] == "cmp" else 127)  # noqa: ASYNC221
@@ -56,13 +63,13 @@ class Machine:
         data = {"device": self.sdb["path"], "destroy": False, "content": self.content}
         return msgspec.convert({"disk": {"main": {"device": self.sda["path"]}, "data": data}}, Layout)
 
-    async def check(self, confirmed_uuids=(), also_named=()):
+    async def check(self, confirmed_uuids=(), also_named=(), **options):
         path = self.sda["path"]
         site = SimpleNamespace(inventory=lambda: SimpleNamespace(nodes={"n1": Node("n1", disks=(path, *also_named))}))
         work = SimpleNamespace(node="n1", site=site, log=print, ask_operator=self.ask)
         work.history = SimpleNamespace(was_started_earlier=lambda _: False)
         confirmed = Confirmed(path, path, "Virtual", SIZE, uuids=confirmed_uuids)
-        return await disk_checks.check_disks_to_wipe(work, self.layout, (confirmed,), wiped=False)
+        return await disk_checks.check_disks_to_wipe(work, self.layout, (confirmed,), wiped=False, **options)
 
     async def plan(self, running=prerequisites.RunningOs.INSTALLER):
         return await prerequisites._with_data_disks(NodePlan("n1"), self.layout, None, running)
@@ -90,6 +97,21 @@ async def test_plan_refuses_to_encrypt_a_plain_data_disk(machine):
         with pytest.raises(NodeFailedError, match="must not be changed") as refusal:
             await check()
         assert "encrypt_data_disks" in refusal.value.remedy
+
+
+@pytest.mark.needs("cryptsetup")
+async def test_encrypted_data_disk_must_open_with_the_passphrase_before_the_wipe(machine, tmp_path):
+    machine.content = {"type": "luks", "passwordFile": "/tmp/disk.key", "content": XFS}
+    key = tmp_path / "disk.key"
+    key.write_text("old\n")
+    key_files = [("/tmp/disk.key", str(key))]
+    await machine.check(key_files=key_files)  # it is blank
+    encrypt(machine.sdb["path"], "old")
+    machine.sdb |= {"fstype": "crypto_LUKS"}
+    await machine.check(key_files=key_files)
+    key.write_text("new\n")
+    with pytest.raises(NodeFailedError, match=r"disk\.key does not open it"):
+        await machine.check(key_files=key_files)
 
 
 @pytest.mark.parametrize(("content", "is_named"), [(XFS, True), ({"type": "luks", "content": XFS}, False)])
