@@ -3,7 +3,7 @@
 import json
 
 from plasmatui.backups.manifest import read_backup
-from plasmatui.model.operation import BackupOrder, DrainOrder, RestoreOrder
+from plasmatui.model.operation import BackupOrder, DrainOrder, RecoverClusterOrder, RestoreOrder
 from plasmatui.model.words import OperationState
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
@@ -68,3 +68,27 @@ def test_vms_survive_a_backup_and_a_restore_of_their_service(tmp_path):
         record = operator.run(RestoreOrder(str(made)), "node04")
         assert record.state is OperationState.DONE, told(record)
         assert rack.rack.rack.cluster.vms.lost == []
+
+
+def test_restore_that_would_omit_data_of_running_vms_is_refused_before_it_changes_anything(tmp_path):
+    with quick_site(nodes=4, on=4) as rack:
+        rack.engine()
+        rack.rack.rack.machines["node01"].system.files.put("/var/lib/plasmavmc/disk", b"blocks")
+        _, made = back_up(rack, tmp_path / "b", "node01")
+        (row,) = Operator(rack).run(RestoreOrder(str(made)), "node01").nodes
+        assert (row.error, row.disturbed) == ("refused", False)
+        assert "`--service chainfire --service flaredb`" in row.remedy
+
+
+def test_recovery_takes_a_backup_that_lacks_a_raft_group_only_if_it_is_named(tmp_path):
+    voters = ("node01", "node02", "node03")
+    with quick_site(nodes=3, on=3) as rack:
+        rack.engine()
+
+        def why_skipped(backup):
+            return Operator(rack).plan(RecoverClusterOrder(str(backup)), *voters).nodes[0].skipped
+
+        back_up(rack, tmp_path / "whole", *voters)
+        _, partial = back_up(rack, tmp_path / "partial", *voters, services=("chainfire",))
+        assert "no data of flaredb" in why_skipped(partial.parent)
+        assert (why_skipped(partial), why_skipped(tmp_path / "whole")) == ("", "")

@@ -372,6 +372,8 @@ class _ArchiveStream:
         if ended.status != 0 and not changed:
             text = f"{work.node}: tar of {part.path} exited with status {ended.status}"
             raise NodeFailedError("backup-failed", f"{text}: {lines[-1] if lines else 'no output'}", lines)
+        if changed:
+            work.add_to_message(f"files of {part.service} changed while they were read, so its copy may be unusable")
         if part.quiesced and (await read_unit(system_host(work), part.unit, COMMAND_TIMEOUT)).is_running:
             self._part = msgspec.structs.replace(part, quiesced=False)
             work.add_to_message(f"{part.service} was started during its backup, so its copy is only crash-consistent")

@@ -125,7 +125,7 @@ async def prepare_restore(
     """
     parts, contents = await work.run_read_step("verify-backup", lambda: _verify_backup(work, backup, services, group))
     found = await work.run_cached_read_step(
-        "check-node", lambda: _check_targets(work, parts, contents, services), list[RestoreTarget]
+        "check-node", lambda: _check_targets(work, parts, contents, group=group), list[RestoreTarget]
     )
     targets = {target.service: target for target in found}
     stamp = units.file_timestamp(work.history.started_at("check-node"))
@@ -181,17 +181,22 @@ async def _check_targets(
     work: NodeWork,
     parts: tuple[tuple[Path, BackupPart], ...],
     contents: dict[str, ArchiveContents],
-    named: tuple[str, ...] = (),
+    *,
+    group: bool = False,
 ) -> list[RestoreTarget]:
-    """Return where each part goes. The VM service is omitted while it runs VMs, or refused if it was asked for."""
+    """Return where each part goes, and refuse a restore that would end VMs.
+
+    The VM service is omitted instead if its archive is empty, or with `group`: a lost cluster cannot move VMs.
+    """
     host = system_host(work)
     await host.require_working_shell()
     targets = []
     for _, part in parts:
         service = service_of(part, work.site)
         if why := await temporary_service_stop.why_stop_would_end_vms(work, service):
-            if named or len(parts) == 1:
-                raise temporary_service_stop.vms_would_end_error(work.node, why)
+            others = [each.service for _, each in parts if each is not part]
+            if not others or (contents[part.service].total_bytes and not group):
+                raise temporary_service_stop.vms_would_end_error(work.node, why, others)
             work.add_to_message(
                 f"{service.name} was not restored, because {why}. To restore it, drain the node, and run "
                 f"`plasmatui restore` with `--service {service.name}`"

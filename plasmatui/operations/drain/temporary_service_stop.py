@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final
 
@@ -72,9 +72,11 @@ async def why_stop_would_end_vms(work: NodeWork, service: Service) -> str:
     return await why_vms_block_restart(work) if runs_vms else ""
 
 
-def vms_would_end_error(node: str, why: str) -> NodeFailedError:
+def vms_would_end_error(node: str, why: str, other_services: Sequence[str] = ()) -> NodeFailedError:
     text = f"{node}: {VM_SERVICE} cannot be stopped, because {why}"
-    return NodeFailedError("refused", text, remedy=f"Run `plasmatui drain {node}` first.")
+    options = " ".join(f"--service {name}" for name in other_services)
+    alternative = f", or choose the rest with `{options}`" if options else ""
+    return NodeFailedError("refused", text, remedy=f"Run `plasmatui drain {node}` first{alternative}.")
 
 
 async def stop_service(

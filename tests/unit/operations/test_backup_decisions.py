@@ -166,3 +166,11 @@ async def test_cluster_that_returns_during_the_copy_is_not_recovered(monkeypatch
     answer(monkeypatch, recover_cluster, why_cluster_is_alive=["", after_the_copy])
     error = await failure_of(recover_cluster.recover_cluster(work, RecoverClusterOrder()))
     assert (error and error.id, work.acts) == (("refused", []) if after_the_copy else (None, ["stop-app", "start-app"]))
+
+
+@pytest.mark.parametrize("status", [0, 1])
+async def test_result_says_if_files_changed_during_a_live_copy(monkeypatch, status):
+    stream = Mock(_work=StepWork(), _part=Mock(service="app", quiesced=False))
+    answer(monkeypatch, backup, system_host=Mock(run_into_sink=AsyncMock(return_value=Completed(status, b""))))
+    await backup._ArchiveStream._stream_into(stream, AsyncMock())
+    assert ("changed while they were read" in stream._work.record.message) is bool(status)
