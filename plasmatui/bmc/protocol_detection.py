@@ -17,7 +17,8 @@ import msgspec
 
 from plasmatui.base.tls import allow_legacy_protocols, unverified_context
 from plasmatui.bmc.controller import BmcTarget
-from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT
+from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
+from plasmatui.inventory.machines import DEFAULT_BMC_PORTS
 from plasmatui.trace import request_records
 from plasmatui.trace.recording import RecordingLevel, TraceRecord
 

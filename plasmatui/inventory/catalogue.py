@@ -85,8 +85,6 @@ BUILDERS = ("here", "node")
 
 DISK_LAYOUTS = ("single", "raid1", "lvm", "luks", "zfs")
 
-DEFAULT_BMC_PORTS = {"ipmi": 623, "redfish": 443, "pyghmi": 623}
-
 VENDOR_LOGINS: frozenset[tuple[str, str]] = frozenset(
     (
         ("admin", "ADMIN"),  # Supermicro until 2019

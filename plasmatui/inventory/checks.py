@@ -14,12 +14,12 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from plasmatui.base.hostnames import canonical_host
-from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT, SERVICES, VENDOR_LOGINS
+from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT, SERVICES, VENDOR_LOGINS
 from plasmatui.inventory.exposure import Risk, exposure, risks, tracked_secrets
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.interfaces import Interface
 from plasmatui.inventory.inventory import Inventory, Network
-from plasmatui.inventory.machines import BmcEntry, BootWay, Links, shared_power_text
+from plasmatui.inventory.machines import DEFAULT_BMC_PORTS, BmcEntry, BootWay, Links, shared_power_text
 from plasmatui.inventory.near import close_to
 from plasmatui.inventory.nodesets import RESERVED_GROUPS
 from plasmatui.inventory.ranges import fold

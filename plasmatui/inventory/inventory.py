@@ -11,9 +11,11 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, unquote
 
+from plasmatui.base.hostnames import canonical_host
 from plasmatui.inventory.diagnostics import Diagnostic
 from plasmatui.inventory.interfaces import Interface
 from plasmatui.inventory.machines import (
+    DEFAULT_BMC_PORTS,
     BmcConsole,
     BmcEntry,
     Booting,
@@ -565,6 +567,19 @@ class Inventory:
                 if (owner := owners.setdefault(command, name)) != name:
                     shared.setdefault(name, owner)
                     shared.setdefault(owner, name)
+        return shared
+
+    @cached_property
+    def bmc_shared_with(self) -> dict[str, str]:
+        """For each node whose BMC others have in another spelling or with another driver, the first of those."""
+        owners: dict[tuple[object, ...], str] = {}
+        shared: dict[str, str] = {}
+        for name, bmc in self.bmcs.items():
+            port = None if bmc.port == DEFAULT_BMC_PORTS[bmc.driver] else bmc.port
+            endpoint = (canonical_host(bmc.address), bmc.jump, bmc.system, port and (port, bmc.driver == "redfish"))
+            if name not in self.power and (owner := owners.setdefault(endpoint, name)) != name:
+                shared.setdefault(name, owner)
+                shared.setdefault(owner, name)
         return shared
 
     @property

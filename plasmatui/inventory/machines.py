@@ -7,6 +7,8 @@ from enum import StrEnum
 
 from plasmatui.inventory.secrets import Secret
 
+DEFAULT_BMC_PORTS = {"ipmi": 623, "redfish": 443, "pyghmi": 623}
+
 LONGEST_BMC_TIMEOUT = 150
 """Most seconds that `timeout` may give a BMC. The timeouts of steps leave room for it."""
 
@@ -87,9 +89,13 @@ class PowerCommands:
 
     @property
     def machine_commands(self) -> frozenset[tuple[str, ...]]:
-        """The commands that change a machine. `true` and `false` stand for a command that the machine lacks."""
-        given = {self.on, self.off, self.cycle, self.reset, self.soft, self.bootdev}
-        return frozenset(command for command in given if command and command[0] not in ("true", "false"))
+        """The commands that change or read one machine. `true`, `false` and `echo` stand for one that it lacks.
+
+        `status` counts together with its patterns, which can pick one machine from a list of all.
+        """
+        status = (*self.status, self.is_on, self.is_off)
+        given = {status, self.on, self.off, self.cycle, self.reset, self.soft, self.bootdev}
+        return frozenset(command for command in given if command and command[0] not in ("true", "false", "echo"))
 
 
 def shared_power_text(other: str) -> str:

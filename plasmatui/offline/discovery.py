@@ -24,8 +24,8 @@ from plasmatui.bmc.redfish.parse import HOST_INTERFACE_LABEL, text_at
 from plasmatui.bmc.redfish.system_queries import SeveralSystemsError
 from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.inventory import values
-from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import DEFAULT_BMC_PORTS
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.sections.bmcs import jump_host
 from plasmatui.model.bmc import FruField

@@ -1,4 +1,4 @@
-"""A power program that is the same for several nodes switches none of them."""
+"""A power program or BMC that is the same for several nodes switches none of them."""
 
 import pytest
 
@@ -7,8 +7,13 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.hardware_backend import _bmc_targets
 from plasmatui.inventory.loader import load
 from plasmatui.model.bmc import BootDevice, Device
+from plasmatui.model.operation import PowerOrder
 from plasmatui.model.words import Power, PowerAction
+from plasmatui.operations.kind_registry import kind_of
+from plasmatui.operations.runner.node_claims import Claim, NodeAccess
+from plasmatui.operations.runner.plans import _initial_node_plan
 from tests.support.quicksite import quick_site
+from tests.support.stepwork import StepWork
 
 OWN = {
     "status": "[cat, 'DIR/{node}']",
@@ -48,3 +53,21 @@ async def test_repair_cannot_use_a_shared_command_either_but_the_power_is_still_
     with pytest.raises(BmcError, match="power commands are refused"):
         await power.set_boot_device(BootDevice(Device.PXE))
     assert (await power.power(), (tmp_path / "used").exists()) == (Power.ON, False)
+
+
+@pytest.mark.parametrize(
+    ("other", "is_shared"),
+    [("LOCALHOST.", True), ("https://localhost", True), ("localhost:6232", False), ("127.0.0.2", False)],
+)
+def test_one_bmc_under_two_names_switches_neither_node(tmp_path, other, is_shared):
+    file = tmp_path / "inventory.yaml"
+    login = "bmc_defaults: {username: u, password: {env: PASSWORD}}"
+    file.write_text(
+        f"version: 1\ncluster: {{name: lab}}\n{login}\nnodes: {{n1: {{bmc: localhost}}, n2: {{bmc: '{other}'}}}}\n"
+    )
+    inventory, order, work = load(file), PowerOrder(PowerAction.OFF), StepWork()
+    work.site.inventory, work.site.latest_inventory = lambda: inventory, None
+    work.site.coordinator.describe_other_holder.return_value = ""
+    for node in ("n1", "n2"):
+        plan = _initial_node_plan(kind_of(order), order, node, work.site, Claim(NodeAccess.FREE))
+        assert ("`bmc` lines" in plan.skipped, bool(plan.steps)) == (is_shared, not is_shared)

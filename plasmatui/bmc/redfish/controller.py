@@ -25,7 +25,7 @@ from plasmatui.bmc.redfish.shared_sessions import SharedSessions
 from plasmatui.bmc.redfish.tasks import wait_for_task
 from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.bmc.retries import attempt_timeout, relogin_delay
-from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
+from plasmatui.inventory.machines import DEFAULT_BMC_PORTS
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity

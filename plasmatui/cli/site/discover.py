@@ -268,7 +268,7 @@ def _with_unique_names(machines: list[ListedMachine], taken: Sequence[str] = ())
 
 def _is_same_bmc(found: ListedBmc, entry: BmcEntry) -> bool:
     """Whether two BMCs at one address are the same. One BMC may answer by both drivers, each at a port of its own."""
-    from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
+    from plasmatui.inventory.machines import DEFAULT_BMC_PORTS
 
     if found.system and entry.system and found.system != entry.system:
         return False

@@ -20,8 +20,8 @@ from pathlib import Path
 
 from plasmatui.base.hostnames import canonical_host
 from plasmatui.engine.server.access import Peer, peer_of
-from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import DEFAULT_BMC_PORTS
 from plasmatui.inventory.ranges import fold
 from plasmatui.paths import shared_root
 from plasmatui.remote.target import TargetRole, target_of

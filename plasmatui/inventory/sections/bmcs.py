@@ -10,9 +10,15 @@ from pathlib import Path
 
 from plasmatui.base.hostnames import canonical_host
 from plasmatui.inventory import fields, values
-from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
 from plasmatui.inventory.fields import Section, WrongError, describe, text
-from plasmatui.inventory.machines import LONGEST_BMC_TIMEOUT, BmcEntry, BmcOptions, PowerCommands, Ssh
+from plasmatui.inventory.machines import (
+    DEFAULT_BMC_PORTS,
+    LONGEST_BMC_TIMEOUT,
+    BmcEntry,
+    BmcOptions,
+    PowerCommands,
+    Ssh,
+)
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.sections.consoles import read_console
 from plasmatui.inventory.sections.power import read_power

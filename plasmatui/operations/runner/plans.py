@@ -288,6 +288,9 @@ def _initial_node_plan(kind: OperationKind, order: Order, node: str, site: SiteA
     steps = kind.steps(order, node, site)
     if (other := site.inventory().power_shared_with.get(node)) and _switches_power(kind, steps):
         return _skipped_plan(node, Problem("refused", shared_power_text(other)))
+    if (other := site.inventory().bmc_shared_with.get(node)) and _switches_power(kind, steps):
+        text = f"its BMC is that of {other} too, so power commands are refused. Correct one of the two `bmc` lines"
+        return _skipped_plan(node, Problem("refused", text))
     return NodePlan(node, steps, notes=(claim.text,) if claim.holder else ())
 
 

@@ -439,3 +439,13 @@ def test_without_a_flake_nothing_is_asked_about_operations(tmp_path: Path) -> No
 def test_no_ca_is_asked_for_built_in_profiles_that_no_node_has(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     text = ready(tmp_path, monkeypatch).replace("profiles: {p: {}}\n", "").replace("profile: p, ", "")
     assert about_operations(report(tmp_path, text)) == (True, [])
+
+
+@pytest.mark.parametrize(
+    ("status", "pattern", "is_shared"),
+    [("[pdu, status]", "up", True), ("[pdu, status]", "NODE up", False), ("[echo, 'off']", "up", False)],
+)
+def test_status_program_is_shared_unless_its_pattern_tells_the_machines_apart(tmp_path, status, pattern, is_shared):
+    entry = f"  NODE: {{power: {{status: {status}, is_on: {pattern}, on: [pdu, '1', NODE], off: [pdu, '0', NODE]}}}}\n"
+    text = f"nodes:\n{entry.replace('NODE', 'n1')}{entry.replace('NODE', 'n2')}"
+    assert ["the same as for n1" in each for each in messages(report(tmp_path, text))] == [True] * is_shared
