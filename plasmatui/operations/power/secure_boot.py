@@ -15,7 +15,7 @@ import msgspec
 from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.bios import SECURE_BOOT, same_value
-from plasmatui.model.operation import NodePlan, Order
+from plasmatui.model.operation import DecommissionOrder, NodePlan, Order, ReprovisionOrder
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.pxe.images.image_selection import published_image_name
 from plasmatui.pxe.images.signing import certificate_fingerprint
@@ -27,7 +27,10 @@ Secure Boot warning."""
 
 
 async def with_secure_boot_warnings(order: Order, plans: Sequence[NodePlan], site: SiteAccess) -> tuple[NodePlan, ...]:
-    """Return the plans, with a warning for each node on which Secure Boot would refuse the installer."""
+    """Return the plans, with a warning for each node on which Secure Boot would refuse the installer.
+
+    Skip a node that would be taken out of service first, if the built-in servers have nothing signed to offer it.
+    """
     if getattr(order, "disk", False):
         return tuple(plans)
     inventory = site.inventory()
@@ -36,9 +39,19 @@ async def with_secure_boot_warnings(order: Order, plans: Sequence[NodePlan], sit
     secured = [node for node, on in zip(asked, answers, strict=True) if on]
     warnings = await asyncio.to_thread(_warnings_by_node, order, secured, inventory) if secured else {}
     return tuple(
-        msgspec.structs.replace(plan, notes=(*plan.notes, warnings[plan.node])) if warnings.get(plan.node) else plan
-        for plan in plans
+        _with_warning(order, plan, warnings[plan.node], site) if warnings.get(plan.node) else plan for plan in plans
     )
+
+
+def _with_warning(order: Order, plan: NodePlan, warning: str, site: SiteAccess) -> NodePlan:
+    inventory = site.inventory()
+    boots_our_image = inventory.pxe.builtin and inventory.installer_of(plan.node) is None
+    leaves_service = (
+        isinstance(order, ReprovisionOrder | DecommissionOrder) and not site.state(plan.node).runs_installer
+    )
+    if boots_our_image and leaves_service and not getattr(order, "image", ""):
+        return NodePlan(plan.node, skipped=f"{plan.node}: {warning}", error="refused")
+    return msgspec.structs.replace(plan, notes=(*plan.notes, warning))
 
 
 def _may_have_redfish(node: str, inventory: Inventory) -> bool:
