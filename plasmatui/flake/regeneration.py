@@ -90,17 +90,16 @@ class FlakeDraft:
 
     def check_edits(self, building: Collection[str]) -> list[str]:
         """Return a warning of edited files. Raises EditConflictError if one of these nodes needs a change in one."""
-        folders = {"", *(f"nodes/{name}" for name in building)} if building else set()
-        needed = (
-            path
-            for path in self.texts_in_state(GeneratedFileState.CONFLICT)
-            if split_at_record_folder(path)[0] in folders
-        )
-        if conflicts := [path for path in needed if not path.startswith("netboot/")]:
+        if conflicts := _paths_built_for(building, self.texts_in_state(GeneratedFileState.CONFLICT)):
             raise EditConflictError(f"{conflict_message(_format_paths(conflicts))} {CONFLICT_ADVICE}")
         text = "The flake is built with the edits in {}. Move them to local.nix or modules/, which are yours."
         edited = self.texts_in_state(GeneratedFileState.EDITED, GeneratedFileState.CONFLICT)
         return [text.format(_format_paths(edited))] if edited else []
+
+
+def _paths_built_for(nodes: Collection[str], paths: Collection[str]) -> list[str]:
+    folders = {"", *(f"nodes/{name}" for name in nodes)} if nodes else set()
+    return [path for path in paths if split_at_record_folder(path)[0] in folders and not path.startswith("netboot/")]
 
 
 def generated_flake_directory(inventory: Inventory) -> Path:
@@ -159,6 +158,20 @@ def make_draft(inventory: Inventory, installed: Mapping[str, str], *, installing
         ):
             states[path] = GeneratedFileState.OUTDATED
     return FlakeDraft(texts, states, hosts, choices)
+
+
+def require_up_to_date(inventory: Inventory, installed: Mapping[str, str], building: Collection[str], why: str) -> None:
+    """Raise EditConflictError if a flake that could not be written lacks a change for these nodes' systems."""
+    try:
+        is_ours = is_generated_flake(generated_flake_directory(inventory))
+        outdated = make_draft(inventory, installed).outdated_texts if is_ours else {}
+    except (WriteError, OSError):  # nix says what it cannot read
+        return
+    if needed := _paths_built_for(building, outdated):
+        raise EditConflictError(
+            f"The inventory needs a change in {_format_paths(needed)}, but the flake cannot be written: {why}. Run "
+            "`plasmatui setup flake` as a user who may write it."
+        )
 
 
 def files_to_install(inventory: Inventory, nodes: Collection[str]) -> dict[str, str]:

@@ -100,7 +100,7 @@ class Renewal(msgspec.Struct, frozen=True):
 
 
 class EditConflictError(Exception):
-    """Nothing is built, because the inventory needs a change in a generated file that somebody has edited."""
+    """Nothing is built, because the inventory needs a change in a generated file that is edited or read-only."""
 
 
 class ChoiceNeededError(Exception):

@@ -7,9 +7,11 @@ import asyncio
 import shlex
 import subprocess
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from plasmatui.flake import regeneration
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import UpdateOrder
 from plasmatui.model.words import RebootRule
@@ -106,6 +108,13 @@ def test_each_pushed_commit_is_deployed_once(site, tmp_path):
     assert run_timer() == []
 
 
+def test_flake_that_cannot_be_written_is_built_only_while_it_matches_the_inventory(site, monkeypatch):
+    monkeypatch.setattr(regeneration, "_write_changes_and_records", Mock(side_effect=PermissionError("read-only")))
+    site.type("update a --plan")
+    (site.flake / "nodes/a/configuration.nix").unlink()
+    assert "nodes/a/configuration.nix, but the flake cannot be written" in site.type("update a -y", 4).err
+
+
 def test_rotated_key_leaves_the_flake_and_a_rollback_warns_of_it(site):
     def declare():
         """As NixOS does. The simulated systems have no such files of their own."""
@@ -127,5 +136,8 @@ def test_rotated_key_leaves_the_flake_and_a_rollback_warns_of_it(site):
     declare()
     plan = site.type("rollback a --plan").out
     assert ("since been retired" in plan, "laptop" in plan, "lock ssh.key out" in plan) == (True, False, False)
+    site.type("rollback a --next-boot --plan")
     system.files.put("/root/.ssh/authorized_keys", b"")  # the engine's connection stays open
     assert "lock ssh.key out" in site.type("rollback a --plan").out
+    default = system.default
+    assert ("lock ssh.key out" in site.type("rollback a --next-boot -y", 4).err, system.default) == (True, default)

@@ -8,6 +8,7 @@ import re
 from typing import Final
 
 from plasmatui.operations.disk_unlock.unattended_unlock import can_unlock
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.update.generation_queries import QUERY_TIMEOUT
 from plasmatui.remote.batch import run_batch_with_retries
@@ -20,10 +21,13 @@ _HOME_KEYS_ARGV: Final = ("sh", "-c", 'grep -sH . "$HOME/.ssh/authorized_keys"')
 MAX_LISTED_KEYS: Final = 3
 
 
-async def ssh_key_warnings(node: str, site: SiteAccess, running: str, earlier: str) -> list[str]:
+async def ssh_key_warnings(
+    node: str, site: SiteAccess, running: str, earlier: str, *, is_tried_live: bool
+) -> list[str]:
     """Return warnings if the system `earlier` would accept SSH keys that `running` has retired.
 
-    Also warn if it would lock our own key out. Raises `CommandError`.
+    Also warn if it would lock our own key out. Raises `CommandError`, and `NodeFailedError` for such a lockout unless
+    the system `is_tried_live`, where the node's timer undoes it.
     """
     from plasmatui.certs.sshkeys import public_key_or_empty  # cryptography would slow the engine's start
 
@@ -41,9 +45,10 @@ async def ssh_key_warnings(node: str, site: SiteAccess, running: str, earlier: s
     ours = await asyncio.to_thread(public_key_or_empty, host.target.key) if host.target.key else ""
     if (host.target.user, ours) in now.keys() - then.keys():
         if ("authorized_keys", ours) not in in_home:
-            notes.append(
-                f"{node}: that system would lock ssh.key out. Add the key to ~/.ssh/authorized_keys there first"
-            )
+            text = f"{node}: that system would lock ssh.key out. Add the key to ~/.ssh/authorized_keys there first"
+            if not is_tried_live:
+                raise NodeFailedError("refused", text, remedy="Or leave out --next-boot, so that its login is tried.")
+            notes.append(text)
         elif can_unlock(site.inventory(), node):
             notes.append(
                 f"{node}: that system's initrd lacks ssh.key, so its disk may have to be unlocked on the console"

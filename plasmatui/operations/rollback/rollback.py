@@ -150,10 +150,11 @@ async def _complete_node_plan(
             else why_not_working(await read_health_sample(node, site))
         )
         state = await read_boot_state(node, site, entry.system)
-        keys = await ssh_key_warnings(node, site, facts.running, entry.system)
+        keys = await ssh_key_warnings(node, site, facts.running, entry.system, is_tried_live=not order.next_boot)
     except (CommandError, NodeFailedError) as error:
         cause = BAD_INPUT if order.to and error.id == "generation-missing" else error.id
-        return NodePlan(node, skipped=message_with_remedy(error), cause=cause), stored, False
+        refusal = error.id if error.id == "refused" else ""
+        return NodePlan(node, skipped=message_with_remedy(error), error=refusal, cause=cause), stored, False
     if stored is not None and facts.base == facts.next == entry.system:
         text = f"{node}: it has returned to generation {facts.generation} meanwhile"
         return NodePlan(node, skipped=text, error="refused"), stored, False

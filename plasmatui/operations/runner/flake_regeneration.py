@@ -32,6 +32,7 @@ async def regenerate_flake(
     from plasmatui.flake.regeneration import (
         generated_flake_directory,
         make_draft,
+        require_up_to_date,
         update_generated_flake,
         uses_generated_flake,
     )
@@ -61,6 +62,8 @@ async def regenerate_flake(
                 )
             return True, " ".join(notes)
         except (SiteError, UnquotableTextError, WriteError, OSError) as error:
+            if building and isinstance(error, WriteError | OSError):
+                await asyncio.to_thread(require_up_to_date, inventory, installed or {}, building, str(error))
             return False, f"The flake could not be regenerated, and is used as it is: {error}"
 
 
