@@ -138,6 +138,7 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
         does_not_build: its new system has failed to build, so the rest is not expected to happen.
         release: the change of the NixOS release, or else of nixpkgs' date; None if there is none, or it is not known.
         downgrade: a warning if the new system is the older one. was_rejected: the node has rejected it before.
+        loses_keys: its reboot loses keys that colmena has uploaded.
     """
 
     reboots: Reboot = Reboot.NO
@@ -159,6 +160,7 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
     release: Change | None = None
     downgrade: str = ""
     was_rejected: bool = False
+    loses_keys: bool = False
 
 
 class GuardName(StrEnum):

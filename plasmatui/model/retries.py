@@ -155,11 +155,11 @@ def order_of_retry(order: Order, planned: Order | None, bases: Mapping[str, Basi
     if isinstance(order, UpdateOrder | RebootOrder | RollbackOrder) and isinstance(planned, type(order)):
         order = replace(order, leaders=planned.leaders, busy=planned.busy)
     if isinstance(order, UpdateOrder) and isinstance(planned, UpdateOrder):
-        return replace(order, downgraded=planned.downgraded, rejected=planned.rejected)
+        return replace(order, downgraded=planned.downgraded, rejected=planned.rejected, losing_keys=planned.losing_keys)
     if isinstance(order, BackupOrder) and isinstance(planned, BackupOrder):
         return replace(order, leaders=planned.leaders)
     if isinstance(order, RebootOrder) and isinstance(planned, RebootOrder):
-        return replace(order, unneeded=planned.unneeded)
+        return replace(order, unneeded=planned.unneeded, losing_keys=planned.losing_keys)
     if isinstance(order, DrainOrder | UndrainOrder) and isinstance(planned, DrainOrder | UndrainOrder):
         return replace(order, off=planned.off)
     if isinstance(order, RollbackOrder) and isinstance(planned, RollbackOrder):

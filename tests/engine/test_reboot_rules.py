@@ -69,6 +69,7 @@ def work(monkeypatch):
         wait_for_healthy_node="well",
         why_not_working=(),
         read_boot_changes=(),
+        read_volatile_keys=(),
         read_reboot_need=NO,
     )
     answer(monkeypatch, run_command, require_no_running_command=None, read_boot_id="first", system_host=None)

@@ -106,7 +106,8 @@ _OVERRIDE_SERVICE_OPTION = click.option(
     help=(
         "Skip the safety check for this Kubernetes, Slurm or Ceph service. `busy` restarts a node despite a shutdown "
         "inhibitor, a running package manager, or processes that `--run` left behind. `downgrade` and `rejected` let "
-        "an update deploy an older system, or one that the node has rejected. All other checks still apply."
+        "an update deploy an older system, or one that the node has rejected. `keys` allows a reboot that loses "
+        "colmena's keys, and `failing-disk` an installation on such a disk. All other checks still apply."
     ),
 )
 _BREAK_LOCK_OPTION = click.option(

@@ -46,7 +46,7 @@ _PUBLIC_FIELDS: Final[Mapping[type, str]] = {
     operation.NodeDisks: "node",
     BaseOrder: (
         "backup bmc busy directory ignore_units image leaders mac name netboot new nix_path off old passphrase "
-        "services settings snapshots unhealthy unneeded downgraded rejected"
+        "services settings snapshots unhealthy unneeded downgraded rejected losing_keys"
     ),
     BootDevice: "image",
     RollbackTarget: "node system",

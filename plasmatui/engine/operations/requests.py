@@ -22,8 +22,8 @@ from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
 from plasmatui.model.hazards import HazardKind
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Pace, Plan
-from plasmatui.model.orders.update import UpdateRisk
 from plasmatui.model.retries import failed_nodes, order_again, order_of_retry, plan_of_retry
+from plasmatui.model.risks import OperationRisk
 from plasmatui.model.rows import summarized
 from plasmatui.model.system import ChoiceNeededError, EditConflictError, flake_of
 from plasmatui.model.words import Role
@@ -388,10 +388,10 @@ class OperationRequests:
 
     def _require_known_overrides(self, override: tuple[str, ...]) -> None:
         known = self._runner.guarded_workloads()
-        if strange := [name for name in override if name not in (*known, HazardKind.BUSY, *UpdateRisk)]:
+        if strange := [name for name in override if name not in (*known, HazardKind.BUSY, *OperationRisk)]:
             names = ", ".join(known) or "this inventory has none"
             text = (
-                f"--override takes `{'`, `'.join((HazardKind.BUSY, *UpdateRisk))}`, or the name of a Kubernetes, "
+                f"--override takes `{'`, `'.join((HazardKind.BUSY, *OperationRisk))}`, or the name of a Kubernetes, "
                 f"Slurm or Ceph service ({names}), not {strange[0]!r}"
             )
             raise ProblemError("bad-input", f"{text}; the quorum guard needs --override-quorum CLUSTER")

@@ -1,6 +1,5 @@
 """Operations that change a node's system: updates, reboots, rollbacks."""
 
-from enum import StrEnum
 from typing import Annotated
 
 import msgspec
@@ -10,14 +9,6 @@ from plasmatui.model.order import BaseOrder, Option, order
 from plasmatui.model.system import Flake, NixPath
 from plasmatui.model.traits import Retry, Subject, Traits
 from plasmatui.model.words import RebootRule
-
-
-class UpdateRisk(StrEnum):
-    """What an update does only if a person has seen it, or `--override` names it. The values are the words for that."""
-
-    DOWNGRADE = "downgrade"
-    REJECTED = "rejected"
-
 
 MAX_COMMAND = 8000
 RUN_TIMEOUT = 3600
@@ -131,6 +122,8 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
     """Nodes for which the plan has named a downgrade, filled in by the plan."""
     rejected: tuple[str, ...] = ()
     """Nodes for which the plan has said that they have rejected their new system before, filled in by the plan."""
+    losing_keys: tuple[str, ...] = ()
+    """Nodes for which the plan has said that their reboot loses colmena's keys, filled in by the plan."""
 
     def wrong(self) -> str:
         if self.next_boot and self.reboot in (RebootRule.ALWAYS, RebootRule.INSTEAD):
@@ -192,6 +185,8 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
     ] = False  # fmt: skip
     unneeded: tuple[str, ...] = ()
     """Nodes that need no reboot, filled in by the plan. Nobody has confirmed one for them."""
+    losing_keys: tuple[str, ...] = ()
+    """Nodes whose reboot loses colmena's keys, filled in by the plan."""
 
     def wrong(self) -> str:
         if len(self.run) > MAX_COMMAND:

@@ -16,6 +16,7 @@ from plasmatui import units
 from plasmatui.model.command import CommandError
 from plasmatui.model.disk_health import DiskHealth
 from plasmatui.model.findings import FINDINGS
+from plasmatui.model.risks import OperationRisk
 from plasmatui.model.system import Disk
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.disks import erasing
@@ -52,6 +53,7 @@ from plasmatui.operations.runner.errors import (
     NodeFailedError,
 )
 from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.risk_acceptance import require_accepted
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.ssh import installer_host, running_installer_host
 from plasmatui.operations.runner.system_fact_queries import record_installer_identity
@@ -158,10 +160,17 @@ async def _with_smart_health(host: Host, disks: tuple[Disk, ...]) -> tuple[Disk,
 def _failing_disk_warnings(disks: Sequence[Disk]) -> tuple[str, ...]:
     """Return a warning for each disk that should be replaced before a system is put on it."""
     return tuple(
-        f"its disk {disk.model} ({disk.serial}) is failing: {'; '.join(disk.health.reasons)}. Replace that disk first"
+        f"its disk {disk.model} ({disk.serial}) is failing: {'; '.join(disk.health.reasons)}"
         for disk in disks
         if disk.health is not None and disk.is_failing
     )
+
+
+async def require_sound_disks(work: NodeWork, disks: Sequence[Disk], *, was_shown: bool = True) -> None:
+    """Skip the node if a disk is failing, unless that was accepted. `was_shown`: the plan could read their health."""
+    if warnings := _failing_disk_warnings(disks):
+        risk = OperationRisk.FAILING_DISK
+        await require_accepted(work, {risk: "; ".join(warnings)}, [risk] if was_shown else [])
 
 
 async def disks_from_installer(node: str, site: SiteAccess) -> tuple[tuple[Disk, ...], tuple[str, ...]]:
@@ -248,8 +257,14 @@ async def check_disks_to_wipe(
     if unnamed:
         await _confirm_unstable_names(work, unnamed)
     await confirm_formatting(work, formatted)
-    for warning in _failing_disk_warnings(await _with_smart_health(host, now)):
+    now = await _with_smart_health(host, now)
+    warnings = _failing_disk_warnings(now)
+    if warnings and not wiped and not work.history.was_started_earlier("disko"):
+        was_shown = any(disk.is_failing for disk in confirmed) or work.site.state(work.node).holds_system
+        await require_sound_disks(work, now, was_shown=was_shown)
+    for warning in warnings:
         work.log(f"Warning: {warning}.")
+        work.add_to_message(warning)
     return found.disks
 
 

@@ -31,6 +31,7 @@ from plasmatui.operations.install.disk_checks import (
     check_other_disks,
     disks_from_installer,
     read_disks,
+    require_sound_disks,
     why_not_in_installer,
 )
 from plasmatui.operations.install.generated_node_files import (
@@ -265,6 +266,7 @@ async def install(work: NodeWork, order: InstallOrder) -> None:
         raise NodeFailedError("refused", f"{work.node}: its disks were not confirmed", remedy=NEW_PLAN_ADVICE)
     prepared = await prepare(work, boots=False, kexec=order.kexec)
     if order.kexec:
+        await require_sound_disks(work, confirmed)
         await start_installer(work, prepared.tools, prepared.built, prepared.configuration)
     toplevel = await install_prepared(work, prepared, confirmed)
     await wait_for_new_system(work, toplevel)

@@ -22,7 +22,11 @@ from plasmatui.operations.drain.restart_services import restart_services_on_fail
 from plasmatui.operations.install import answer_file_install, install
 from plasmatui.operations.install.bootstrap_or_join import join_note
 from plasmatui.operations.install.cluster_join_wait import join_steps, wait_for_join
-from plasmatui.operations.install.disk_checks import disks_from_running_system, unstable_names_question
+from plasmatui.operations.install.disk_checks import (
+    disks_from_running_system,
+    require_sound_disks,
+    unstable_names_question,
+)
 from plasmatui.operations.install.failure_before_wipe import restore_state_unless_wiped
 from plasmatui.operations.install.hardware import running_hardware_note
 from plasmatui.operations.install.new_system_check import verify_system_steps, wait_for_new_system
@@ -260,6 +264,8 @@ async def reprovision(work: NodeWork, order: ReprovisionOrder) -> None:
     """
     prepared = await prepare(work)
     await work.check_records_writable()
+    if work.unattended and not work.history.has_begun_drain():  # a person has seen its disks in the plan
+        await require_sound_disks(work, await disks_from_running_system(work.node, work.site))
     with restore_state_unless_wiped(work):
         if not work.history.steps_with_effect(Effect.DESTROYS):  # a drained node would count as holding a system
             async with restart_services_on_failure(work):

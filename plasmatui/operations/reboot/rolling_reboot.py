@@ -16,6 +16,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.operation import NodePlan, Order, RebootOrder
+from plasmatui.model.risks import OperationRisk
 from plasmatui.model.step import Case, Effect, Fact, Phase, Step
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Stage
@@ -55,8 +56,10 @@ from plasmatui.operations.power.boot_goals import SystemSshGoal
 from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.reboot.reboot_need import REBOOT_REQUIRED_FILE, RebootNeed, read_reboot_need
 from plasmatui.operations.reboot.run_command import START_COMMAND_STEP, command_steps, run_command
+from plasmatui.operations.reboot.volatile_keys import lost_keys_warning, read_volatile_keys
 from plasmatui.operations.runner.errors import NEW_PLAN_ADVICE, NodeFailedError, NotNeededError, error_from_command
 from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.risk_acceptance import require_accepted
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.runner.system_fact_queries import read_system_facts
 from plasmatui.operations.update.boot_state import read_boot_changes
@@ -140,7 +143,8 @@ async def complete_plans(
     """Add to each plan what the node boots, when its turn is, the raft leaders, and where VMs would move."""
     plans = tuple(await asyncio.gather(*(_complete_node_plan(order, plan, site) for plan in plans)))
     unneeded = tuple(plan.node for plan in plans if plan.consequences.unchanged)
-    return await with_waves_and_drains(replace(order, unneeded=unneeded), plans, site)
+    losing_keys = tuple(plan.node for plan in plans if plan.consequences.loses_keys)
+    return await with_waves_and_drains(replace(order, unneeded=unneeded, losing_keys=losing_keys), plans, site)
 
 
 async def _complete_node_plan(order: RebootOrder, plan: NodePlan, site: SiteAccess) -> NodePlan:
@@ -159,6 +163,7 @@ async def _complete_node_plan(order: RebootOrder, plan: NodePlan, site: SiteAcce
         facts = await read_system_facts(plan.node, site)
         is_known = facts.kind is SystemKind.NIXOS and facts.next
         changes = await read_boot_changes(host, facts.next) if is_known else ()
+        keys = await read_volatile_keys(host) if facts.kind is SystemKind.NIXOS else ()
         need = await read_reboot_need(plan.node, site) if order.if_needed and not order.run else None
     except CommandError as error:
         return NodePlan(plan.node, skipped=error.message, cause=error.id)
@@ -173,8 +178,12 @@ async def _complete_node_plan(order: RebootOrder, plan: NodePlan, site: SiteAcce
         f"{facts.next.partition('-')[2]}"
     )
     notes = (*plan.notes, *((other,) if facts.next not in (facts.base, "") else ()))
+    if keys:
+        notes += (f"{plan.node}: {lost_keys_warning(keys)}",)
     reboots = Reboot.UNKNOWN if order.if_needed and order.run else Reboot.YES
-    consequences = msgspec.structs.replace(plan.consequences, reboots=reboots, boot_changes=changes)
+    consequences = msgspec.structs.replace(
+        plan.consequences, reboots=reboots, boot_changes=changes, loses_keys=bool(keys)
+    )
     details = plan.details if need is None else (*plan.details, f"{plan.node}: {need}")
     return msgspec.structs.replace(plan, notes=notes, consequences=consequences, details=details)
 
@@ -206,6 +215,8 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
         work.turns.mark_exempt(work.node)
         text = f"{work.node} needs a reboot now, but the plan that you confirmed had none for it"
         raise NodeFailedError("refused", text, remedy=NEW_PLAN_ADVICE)
+    if work.node in order.losing_keys and not had_turn:
+        await require_accepted(work, {OperationRisk.LOST_KEYS: lost_keys_warning()}, [OperationRisk.LOST_KEYS])
     await run_wait_turn_step(work, order, "nothing was changed on it", had_turn=had_turn)
     if asks_first and not await _needs_reboot_else_finish(work, "check-reboot-again"):
         return
@@ -238,6 +249,8 @@ async def reboot_in_turn(work: NodeWork, order: RebootOrder) -> None:
         _end_without_reboot(work, need)
     else:
         work.update_record(after="rebooted")
+        if work.node in order.losing_keys:
+            work.add_to_message(lost_keys_warning())
         if order.if_needed:
             await _warn_if_still_needed(work)
     await recheck_excused_checks(work)

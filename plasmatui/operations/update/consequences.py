@@ -20,6 +20,7 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import RebootRule
 from plasmatui.nix import shadowed_networks, unit_changes
 from plasmatui.nix.boot_loader import LoaderKind, would_drop_boot_entry
+from plasmatui.operations.reboot.volatile_keys import lost_keys_warning
 from plasmatui.operations.runner.errors import message_with_remedy
 from plasmatui.operations.runner.plan_assumptions import PlanAssumptions
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -198,20 +199,23 @@ def reboot_warnings(options: Mapping[str, Any], *, unlocks: bool = False) -> lis
 
     They are given if the reboot loses colmena's keys in /run, or may ask for a LUKS passphrase.
     """
-    keys, devices, key_files, crypttab = (
+    devices, key_files, crypttab = (
         _option_values_by_name(options, name)
-        for name in (_KEY_DIRS_OPTION, _LUKS_DEVICES_OPTION, _LUKS_KEY_FILES_OPTION, _CRYPTTAB_OPTION)
+        for name in (_LUKS_DEVICES_OPTION, _LUKS_KEY_FILES_OPTION, _CRYPTTAB_OPTION)
     )
     found = []
-    if lost := [name for name, directory in keys.items() if str(directory).startswith("/run/")]:
-        found.append(
-            f"its reboot will lose deployment.keys ({_list_first_few(lost)}). Send "
-            "them again with `colmena upload-keys`"
-        )
+    if lost := volatile_keys_in(options):
+        found.append(lost_keys_warning(lost))
     asking = [name for name in devices if not key_files.get(name) and "-device=" not in str(crypttab.get(name))]
     if asking and not options.get(_CLEVIS_OPTION) and not unlocks:
         found.append(f"when it reboots, someone may have to type the passphrase of {_list_first_few(asking)}")
     return found
+
+
+def volatile_keys_in(options: Mapping[str, Any]) -> list[str]:
+    """Return the names of colmena's keys that a configuration with these `options` keeps only in memory."""
+    directories = _option_values_by_name(options, _KEY_DIRS_OPTION)
+    return [name for name, directory in directories.items() if str(directory).startswith("/run/")]
 
 
 def _option_values_by_name(options: Mapping[str, Any], name: str) -> dict[str, Any]:

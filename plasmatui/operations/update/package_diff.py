@@ -42,6 +42,7 @@ from plasmatui.operations.update.consequences import (
     configuration_warnings,
     lost_fallback_warning,
     node_warnings,
+    volatile_keys_in,
     with_reboot_and_rollback,
     with_service_restarts,
 )
@@ -101,7 +102,7 @@ async def log_package_changes(
             message = str(found)
             for change in found.packages[:MAX_PACKAGES_IN_LOG]:
                 work.log(str(change))
-        known = options if options is not None else await _read_nixos_options(work)
+        known = options if options is not None else await read_nixos_options(work)
         unlocks = can_unlock(work.site.inventory(), work.node)
         warned = configuration_warnings(
             order, known, method.will_reboot(boot_changes), host.target.port, unlocks=unlocks
@@ -114,7 +115,8 @@ async def log_package_changes(
     await work.run_cached_read_step("see-changes", compare_closures, str)
 
 
-async def _read_nixos_options(work: NodeWork) -> dict[str, Any]:
+async def read_nixos_options(work: NodeWork) -> dict[str, Any]:
+    """Evaluate the options of a system that an earlier engine has built."""
     try:
         with work.pause_timeout():
             return (await NixRunner.of(work).evaluate_derivations((), NIXOS_OPTIONS_TO_READ)).options
@@ -212,6 +214,8 @@ class _UpdatePreview:
         )
         for text in warned + await node_warnings(node, site, options):
             self._add_note(node, text)
+        if plan.consequences.reboots is not Reboot.NO and volatile_keys_in(options):
+            plan = replace(plan, consequences=replace(plan.consequences, loses_keys=True))
         return _with_release_change(plan, running_version(node, site), parse_version(built.toplevel))
 
     async def _with_boot_consequences(self, plan: NodePlan, new: str, options: Mapping[str, Any]) -> NodePlan:

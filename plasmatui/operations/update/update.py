@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 import msgspec
 
 from plasmatui.model.command import CommandError
+from plasmatui.model.consequences import Reboot
 from plasmatui.model.operation import NodePlan, Order, UpdateOrder
 from plasmatui.model.step import Fact, Step
 from plasmatui.model.system import Mark, flake_of
@@ -42,7 +44,7 @@ from plasmatui.operations.update.change_system import (
     plan_change_steps,
     plan_pin_step,
 )
-from plasmatui.operations.update.consequences import NIXOS_OPTIONS_TO_READ, boot_entry_limit
+from plasmatui.operations.update.consequences import NIXOS_OPTIONS_TO_READ, boot_entry_limit, volatile_keys_in
 from plasmatui.operations.update.flake_lock_update import (
     save_renewed_lock,
     why_lock_not_renewed,
@@ -54,6 +56,7 @@ from plasmatui.operations.update.known_generations import load_known_generations
 from plasmatui.operations.update.package_diff import (
     list_changes_step,
     log_package_changes,
+    read_nixos_options,
     with_update_preview,
 )
 from plasmatui.operations.update.system_change_types import ChangeMethod, OldSystem, TargetSystem
@@ -187,7 +190,8 @@ async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
         if _finish_if_unchanged(work, order, state, target):  # somebody has switched it while it waited
             return False
         if not has_change_begun(work):
-            await require_risks_accepted(work, order, target.system, state)
+            lost_keys = await _keys_lost_by_update(work, order, state, options)
+            await require_risks_accepted(work, order, target.system, state, lost_keys)
         method = _change_method(order, canary=is_canary(work))
         with _tracking_revision(work, order, target), _warn_of_earlier_rejection(work, state):
             await change_system(work, method, target, state, boot_entry_limit(options or {}))
@@ -198,6 +202,14 @@ async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
             f"its sshd listens on port {order.ssh_port}. Set that port in the inventory or in your SSH configuration"
         )
     return True
+
+
+async def _keys_lost_by_update(
+    work: NodeWork, order: UpdateOrder, state: BootState | None, options: Mapping[str, Any] | None
+) -> list[str]:
+    if _change_method(order).will_reboot(None if state is None else state.boot_changes) is Reboot.NO:
+        return []
+    return volatile_keys_in(await read_nixos_options(work) if options is None else options)
 
 
 @contextlib.contextmanager

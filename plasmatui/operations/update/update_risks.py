@@ -1,4 +1,4 @@
-"""Keeps an update from deploying an older system, or one that the node has rejected, unless a person wants that."""
+"""Finds the risks of an update: an older system, one that the node has rejected, or a reboot that loses keys."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ from msgspec.structs import replace
 
 from plasmatui.model.nixos_version import NixosVersion, downgrade_warning, parse_version
 from plasmatui.model.operation import NodePlan, UpdateOrder
-from plasmatui.model.orders.update import UpdateRisk
+from plasmatui.model.risks import OperationRisk
 from plasmatui.model.system import Mark
-from plasmatui.operations.runner.errors import ANSWER_CONTINUE, ANSWER_STOP, STOP_CHOICE, NodeFailedError, as_sentence
+from plasmatui.operations.reboot.volatile_keys import lost_keys_warning
 from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.risk_acceptance import require_accepted
 from plasmatui.operations.runner.site_access import SiteAccess
 from plasmatui.operations.update.boot_state import BootState
 from plasmatui.operations.update.known_generations import load_known_generations
@@ -31,38 +32,29 @@ def with_risks_shown(order: UpdateOrder, plans: Sequence[NodePlan]) -> UpdateOrd
         order,
         downgraded=tuple(plan.node for plan in plans if plan.consequences.downgrade),
         rejected=tuple(plan.node for plan in plans if plan.consequences.was_rejected),
+        losing_keys=tuple(plan.node for plan in plans if plan.consequences.loses_keys),
     )
 
 
-async def require_risks_accepted(work: NodeWork, order: UpdateOrder, system: str, state: BootState | None) -> None:
-    """Skip the node if its new `system` has a risk that nobody has accepted. The other nodes continue.
+async def require_risks_accepted(
+    work: NodeWork, order: UpdateOrder, system: str, state: BootState | None, lost_keys: Sequence[str] = ()
+) -> None:
+    """Skip the node if its new `system` has a risk that nobody has accepted; see `require_accepted`.
 
-    Without `state`, the engine's own record of the node is used.
-
-    Raises:
-        NodeFailedError: "refused".
+    Without `state`, the engine's own record of the node is used. `lost_keys` are those that its reboot would lose.
     """
     risks = _find_risks(work, system, state)
-    shown = {UpdateRisk.DOWNGRADE: order.downgraded, UpdateRisk.REJECTED: order.rejected}
-    unaccepted = [
-        risk
-        for risk in risks
-        if not work.is_check_overridden(risk) and (work.unattended or work.node not in shown[risk])
-    ]
-    if not unaccepted:
-        return
-    text = f"{work.node}: {'; '.join(risks[risk] for risk in unaccepted)}"
-    if not work.unattended:
-        answers = {ANSWER_CONTINUE: "deploy it anyway", **STOP_CHOICE}
-        if await work.ask_operator(as_sentence(text), answers, undisturbed=True) != ANSWER_STOP:
-            return
-    work.update_record(wave=0)
-    work.turns.mark_exempt(work.node)
-    options = " ".join(f"--override {risk}" for risk in unaccepted)
-    raise NodeFailedError("refused", text, remedy=f"Correct the flake, or add `{options}` to deploy it anyway.")
+    if lost_keys:
+        risks[OperationRisk.LOST_KEYS] = lost_keys_warning(lost_keys)
+    nodes_by_risk = {
+        OperationRisk.DOWNGRADE: order.downgraded,
+        OperationRisk.REJECTED: order.rejected,
+        OperationRisk.LOST_KEYS: order.losing_keys,
+    }
+    await require_accepted(work, risks, [risk for risk, nodes in nodes_by_risk.items() if work.node in nodes])
 
 
-def _find_risks(work: NodeWork, system: str, state: BootState | None) -> dict[UpdateRisk, str]:
+def _find_risks(work: NodeWork, system: str, state: BootState | None) -> dict[OperationRisk, str]:
     if state is None:
         old = running_version(work.node, work.site)
         mark = load_known_generations(work.node, work.site.memory).marks.get(system)
@@ -70,7 +62,7 @@ def _find_risks(work: NodeWork, system: str, state: BootState | None) -> dict[Up
         old, mark = parse_version(state.facts.version), state.new_system_mark
     risks = {}
     if mark is Mark.REJECTED:
-        risks[UpdateRisk.REJECTED] = REJECTED_BEFORE_TEXT
+        risks[OperationRisk.REJECTED] = REJECTED_BEFORE_TEXT
     if downgrade_warning(old, new := parse_version(system)):
-        risks[UpdateRisk.DOWNGRADE] = f"its new system is a downgrade, from NixOS {old} to {new}"
+        risks[OperationRisk.DOWNGRADE] = f"its new system is a downgrade, from NixOS {old} to {new}"
     return risks
