@@ -80,7 +80,8 @@ class Fleet:
         leaving = [self._members.pop(name) for name in gone]
         await self._stop_members(leaving)
         for member in self._members.values():
-            if member.state.status is BmcStatus.REFUSED and member.state.finding != "bmc-auth":
+            is_refused = member.state.status is BmcStatus.REFUSED or member.why_login_is_refused() is not None
+            if is_refused and member.state.finding != "bmc-auth":
                 member.retry()
         self._targets = dict(targets)
         self._start_members({name: target for name, target in targets.items() if name not in self._members})

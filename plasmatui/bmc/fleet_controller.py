@@ -37,27 +37,36 @@ class FleetController:
         self._clock = clock
         self._operator = by
 
-    def _begin_call(self) -> None:
+    @property
+    def _has_bootdev_program(self) -> bool:
+        return self.target.power is not None and bool(self.target.power.bootdev)
+
+    def _begin_call(self, *, needs_login: bool = True) -> None:
+        """`needs_login`: the call goes to the BMC, even if the node has power programs."""
         if (known := self._member.why_unusable()) is not None:
             raise known
+        if needs_login and (refusal := self._member.why_login_is_refused()) is not None:
+            raise refusal
         if self._member.background_task is not None:
             self._member.background_task.cancel()
 
     @asynccontextmanager
-    async def _tracked_call(self) -> AsyncIterator[None]:
-        self._begin_call()
+    async def _tracked_call(self, *, needs_login: bool = True) -> AsyncIterator[None]:
+        self._begin_call(needs_login=needs_login)
         try:
             yield
         except BmcError as error:
             self._member.record_failure(error)
             raise
+        if needs_login:
+            self._member.record_login()
 
-    async def _run_query(self, query: Callable[[], Awaitable[T]]) -> T:
+    async def _run_query(self, query: Callable[[], Awaitable[T]], *, needs_login: bool = True) -> T:
         """Run a read-only query, and retry while the BMC is busy.
 
         If the session was lost ("bmc-reset"), record that failure and repeat the query once on the new session.
         """
-        async with self._tracked_call():
+        async with self._tracked_call(needs_login=needs_login):
             try:
                 return await retries.retry_while_busy(query)
             except BmcError as error:
@@ -69,7 +78,7 @@ class FleetController:
                 return answer
 
     async def connect(self) -> None:
-        async with self._tracked_call():
+        async with self._tracked_call(needs_login=False):
             await retries.retry_while_busy(self._controller.connect)
 
     async def power(self) -> Power:
@@ -79,10 +88,10 @@ class FleetController:
             self._member.record_power(power, asked)
             return power
 
-        return await self._run_query(ask)
+        return await self._run_query(ask, needs_login=False)
 
     async def request_power_action(self, action: PowerAction) -> str:
-        async with self._tracked_call():
+        async with self._tracked_call(needs_login=False):
             self._member.record_power_command(action, self._operator)
             sent_commands.note_sent_command(self.describe(action))
             try:
@@ -93,10 +102,10 @@ class FleetController:
                 raise
 
     async def boot_device(self) -> BootDevice | None:
-        return await self._run_query(self._controller.boot_device)
+        return await self._run_query(self._controller.boot_device, needs_login=not self._has_bootdev_program)
 
     async def set_boot_device(self, boot: BootDevice) -> None:
-        async with self._tracked_call():
+        async with self._tracked_call(needs_login=not self._has_bootdev_program):
             await retries.change_setting(self._controller, lambda: self._controller.set_boot_device(boot))
 
     async def identify(self, seconds: int) -> None:
@@ -130,9 +139,13 @@ class FleetController:
         member = self._member
         if not member.is_up or self._clock.monotonic() < member.paused_until:
             return ()
+        if member.why_login_is_refused() is not None:
+            return ()
         member.background_task = task = asyncio.current_task()
         try:
-            return await self._controller.sensors()
+            readings = await self._controller.sensors()
+            member.record_login()
+            return readings
         except BmcError as error:
             # Slow sensors do not make a BMC unusable, but every refused login counts.
             if error.id in LOGIN_REFUSED_ERRORS:
@@ -167,7 +180,12 @@ class FleetController:
 
     async def identity(self, *, full: bool = False) -> Identity:
         self._begin_call()
-        return await self._controller.identity(full=full)  # a BMC that ignores this optional request is not broken
+        try:
+            return await self._controller.identity(full=full)
+        except BmcError as error:
+            if error.id in LOGIN_REFUSED_ERRORS:  # a BMC that ignores this optional request is not broken
+                self._member.record_failure(error)
+            raise
 
     async def inventory(self) -> tuple[FruField, ...]:
         return await self._run_query(self._controller.inventory)

@@ -141,6 +141,8 @@ class FleetMember:
         self._booting_until = 0.0
         self._up_since = 0.0  # monotonic
         self._error: BmcError | None = None
+        self._refusal_beside_programs: BmcError | None = None  # of the BMC's login, while programs switch the power
+        self._relogin_at = 0.0  # monotonic
         self._pending_power_command: _PowerCommand | None = None
         self._fast_poll_until = 0.0
         self._latency_ms = 0.0  # milliseconds, smoothed
@@ -187,6 +189,10 @@ class FleetMember:
         error = self._current_error()
         return None if error is None or error.id == "bmc-reset" else error
 
+    def why_login_is_refused(self) -> BmcError | None:
+        """Return the error that keeps calls from the BMC of a node with power programs. These work without it."""
+        return self._refusal_beside_programs if self._clock.monotonic() < self._relogin_at else None
+
     def _current_error(self) -> BmcError | None:
         if self._error is None or self.is_up:
             return None
@@ -196,6 +202,7 @@ class FleetMember:
 
     def retry(self) -> None:
         """Reset the failure count and trigger an immediate poll, even if the BMC refused the login."""
+        self._relogin_at = 0.0
         if not self.is_up:
             self._error = None
             self._retry_at = 0.0
@@ -213,8 +220,10 @@ class FleetMember:
         unexpected_answers.report_bmc_failure(self.node, error.message)
         if self._closed or self._current_error() is not None or not (poll or error.id in BROKEN_BMC_ERRORS):
             return
-        if self.target.power is not None and not poll and error.id not in LOGIN_REFUSED_ERRORS:
-            return  # the programs switch the power without the BMC
+        if self.target.power is not None and not poll:  # the programs switch the power without the BMC
+            if error.id in LOGIN_REFUSED_ERRORS and self.why_login_is_refused() is None:
+                self._record_refusal_beside_programs(error)
+            return
         now = self._clock.monotonic()
         if self.is_up and now - self._up_since >= self._options.min_stable_seconds:
             self._failures = 0
@@ -233,6 +242,20 @@ class FleetMember:
             sessions=False,
         )
         self._wakeup.set()
+
+    def _record_refusal_beside_programs(self, error: BmcError) -> None:
+        pause = self._retry_delay(error)
+        self._refusal_beside_programs = error
+        self._relogin_at = math.inf if pause is None else self._clock.monotonic() + pause
+        self._update_state(finding=_finding_id_of(error.id), message=clean_line(error.message))
+
+    def record_login(self) -> None:
+        """Record that the BMC itself has answered a call, so its password works."""
+        self._password_refusals = 0
+        if self._refusal_beside_programs is not None:
+            self._refusal_beside_programs = None
+            if self.is_up:
+                self._update_state(finding="", message="")
 
     def _retry_delay(self, error: BmcError) -> float | None:
         """Return the seconds until the next attempt after `error`, or None if there is no automatic retry."""
@@ -370,7 +393,9 @@ class FleetMember:
 
     def _mark_up(self, latency: float, message: str = "") -> None:
         self._error = None
-        self._password_refusals = 0
+        if self.target.power is None:  # a program's answer says nothing of the BMC's password
+            self._password_refusals = 0
+        refusal = self._refusal_beside_programs
         if not self.is_up:
             self._latency_ms = latency
             self._up_since = self._clock.monotonic()
@@ -383,8 +408,8 @@ class FleetMember:
         )
         self._update_state(
             status=BmcStatus.UP,
-            finding="",
-            message=message,
+            finding=_finding_id_of(refusal.id) if refusal else "",
+            message=clean_line(refusal.message) if refusal else message,
             retry_at=0.0,
             failures=0,
             latency_ms=round(self._latency_ms, 1) if changed or not self.is_up else reported,

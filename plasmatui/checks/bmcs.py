@@ -48,7 +48,7 @@ async def check_reachable(context: CheckContext) -> SiteCheckResult:
         except TimeoutError:
             return SiteCheckResult(UNKNOWN, "no answer yet", f"plasmatui power status {node}")
         bmc = context.node_states[node].bmc
-        if bmc.status is BmcStatus.UP:
+        if bmc.status is BmcStatus.UP and not bmc.finding:
             return SiteCheckResult(OK)
         reason = bmc.message or f"the BMC is {bmc.status.value}"
         entry = context.inventory.bmcs.get(node)

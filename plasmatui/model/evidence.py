@@ -56,7 +56,7 @@ def unless_future(stamp: float, now: float) -> float:
 def end_of_boot(state: NodeState, now: float) -> float:
     """Return the Unix seconds until which a node's boot may still continue by itself, or 0."""
     stage = state.stage
-    if stage is None or state.power.value is Power.OFF or state.bmc.finding:
+    if stage is None or state.power.value is Power.OFF or state.bmc.has_lost_power_control:
         return 0.0
     if stage.outcome == "running":
         return end_of_wait(stage.begin, BOOT, now)
@@ -140,7 +140,7 @@ class Readings:
 
 
 def _last_readings(state: NodeState) -> Readings:
-    has_bmc = state.bmc.status is not BmcStatus.NONE and not state.bmc.finding
+    has_bmc = state.bmc.status is not BmcStatus.NONE and not state.bmc.has_lost_power_control
     was_off = state.power.value is Power.UNKNOWN and state.finding(POWER_LOST) is not None
     power = Power.OFF if was_off else state.power.value
     return Readings(

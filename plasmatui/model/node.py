@@ -45,7 +45,8 @@ class BmcState(msgspec.Struct, frozen=True):
     Attributes:
         status: see `BmcStatus`.
         since: Unix seconds of the last change of status.
-        finding: id of the finding that explains a status other than `up` (`bmc-auth` ...), else "".
+        finding: id of the finding that explains a status other than `up` (`bmc-auth` ...), else "". With
+            power programs, the status is theirs, so a refused login at the BMC is a finding beside `up`.
         message: one clean line for users: what happened.
         retry_at: Unix seconds of the next try, 0 if none is planned.
         failures: number of failed tries in a row.
@@ -61,6 +62,11 @@ class BmcState(msgspec.Struct, frozen=True):
     failures: int = 0
     latency_ms: float = 0.0
     sessions: bool = False
+
+    @property
+    def has_lost_power_control(self) -> bool:
+        """Whether a fault keeps the power from being read and switched."""
+        return bool(self.finding) and self.status is not BmcStatus.UP
 
 
 class PenHolder(msgspec.Struct, frozen=True):

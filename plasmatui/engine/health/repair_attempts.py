@@ -158,4 +158,4 @@ def _may_cause_persist(then: Cause | None, now: Cause | None) -> bool:
 def _is_still_relevant(attempt: Attempt, state: NodeState, now: float) -> bool:
     if attempt.over:
         return attempt.cause is not None and abs(now - attempt.over) < RETENTION_SECONDS
-    return attempt.succeeded or not state.bmc.finding  # without its BMC, it could not run
+    return attempt.succeeded or not state.bmc.has_lost_power_control  # without its BMC, it could not run

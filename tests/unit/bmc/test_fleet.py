@@ -8,12 +8,14 @@ import time
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from plasmatui.bmc.controller import Backoff, BmcError, BmcTarget, Console
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.fleet_member import FleetOptions
+from plasmatui.bmc.retries import RELOGIN_DELAYS
 from plasmatui.inventory.machines import PowerCommands
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
@@ -568,7 +570,12 @@ async def test_queries() -> None:
 
 @pytest.mark.parametrize(
     ("programs", "id_", "is_usable"),
-    [(True, "bmc-unreachable", True), (True, "bmc-auth", False), (False, "bmc-unreachable", False)],
+    [
+        (True, "bmc-unreachable", True),
+        (True, "bmc-auth", True),
+        (False, "bmc-auth", False),
+        (False, "bmc-unreachable", False),
+    ],
 )
 async def test_dead_bmc_does_not_block_the_power_programs(programs, id_, is_usable) -> None:
     fake = FakeController(replace(target("a"), power=PowerCommands((), (), ()) if programs else None))
@@ -585,3 +592,27 @@ async def test_dead_bmc_does_not_block_the_power_programs(programs, id_, is_usab
     obstacle = fleet.why_unusable("a")
     await fleet.close()
     assert (obstacle is None) is is_usable
+
+
+@pytest.mark.parametrize("has_worked", [False, True])
+async def test_power_programs_work_beside_a_refused_password_which_is_tried_as_rarely_as_without(has_worked) -> None:
+    fake = FakeController(replace(target("a"), power=PowerCommands((), (), ())))
+    fleet = Fleet({"a": fake.target}, lambda _: fake, lambda _: None)
+    fleet.start()
+    await until(lambda: fleet.state("a").status is BmcStatus.UP)
+    if has_worked:
+        await fleet.query("a", "sel")
+    fake.sel = refusing = AsyncMock(side_effect=BmcError("bmc-auth", "a: no"))
+
+    for _ in range(7):
+        with pytest.raises(BmcError, match="a: no"):
+            await fleet.query("a", "sel")
+        await fleet.controller("a").request_power_action(PowerAction.OFF)
+        await asyncio.sleep(RELOGIN_DELAYS[0] / 5.5)
+    assert (refusing.await_count, len(fake.orders), fleet.state("a").finding) == (1 + has_worked, 7, "bmc-auth")
+
+    refusing.side_effect = None
+    fleet.retry("a")
+    await fleet.query("a", "sel")
+    assert fleet.state("a").finding == ""
+    await fleet.close()
