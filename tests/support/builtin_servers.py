@@ -148,9 +148,12 @@ class Network:
         address, none = IPv4Address("10.0.100.99"), IPv4Address(0)
         offers = {each: dhcp.DhcpOffer(each, address, none, "") for each in map(IPv4Address, self.routers)}
         if self.children and self.dnsmasq.exit_code is None:
-            ours = self._source.site.server  # the probe joins all offers of one host
-            has_address = ours in offers or ",proxy," not in self.dnsmasq.configuration
-            offers[ours] = dhcp.DhcpOffer(ours, address if has_address else none, ours, "snponly.efi")
+            ours = self._source.site.server
+            if ",proxy," in self.dnsmasq.configuration:  # the probe joins a proxy's offer with another of its host
+                offers[ours] = dhcp.DhcpOffer(ours, address if ours in offers else none, ours, "snponly.efi")
+            else:
+                is_marked = f'dhcp-option={dhcp.MARK_OPTION},"{dhcp.BUILTIN_SERVER_MARK}"' in self.dnsmasq.configuration
+                return (*offers.values(), dhcp.DhcpOffer(ours, address, ours, "snponly.efi", is_marked))
         return tuple(offers.values())
 
     async def _sweep(self, _: str, addresses: list[IPv4Address], wait: float) -> dict[IPv4Address, str]:

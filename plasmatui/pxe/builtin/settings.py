@@ -21,6 +21,7 @@ from plasmatui.pxe.builtin.leases import LEASES_FILE, Lease
 from plasmatui.pxe.builtin.network_survey import NetworkSurvey
 from plasmatui.pxe.builtin.pool import assigned_addresses, local_pool_addresses, with_pool
 from plasmatui.pxe.builtin.status import DhcpMode
+from plasmatui.pxe.preflight.dhcp import BUILTIN_SERVER_MARK, MARK_OPTION
 from plasmatui.pxe.render import arch, dnsmasq
 from plasmatui.pxe.render.quoting import DNSMASQ, UnquotableTextError
 from plasmatui.pxe.render.site import PxeSite
@@ -57,6 +58,7 @@ def render_config(site: PxeSite, mode: DhcpMode, directory: Path) -> str:
         lines = [*dnsmasq.proxy_settings(site), *dnsmasq.boot_client_tag_settings(), ("dhcp-hostsfile", "")]
     else:
         lines = [*dnsmasq.dhcp_server_settings(with_pool(site)), *_ipxe_retry_settings(site)]
+        lines.append(("dhcp-option", f'{MARK_OPTION},"{BUILTIN_SERVER_MARK}"'))
     lines += [
         ("dhcp-ignore", "tag:!known"),
         ("dhcp-leasefile", ""),

@@ -119,15 +119,15 @@ class SurveyScheduler:
         """Make a survey and wait for it. `mode`: that of our dnsmasq; None if it does not run yet."""
         if mode is not DhcpMode.PROXY:
             addresses = self._pool_addresses(inventory, site)
-            self.last_result = await self._run_survey(site, addresses, OFFER_WAIT_SECONDS, mode)
+            self.last_result = await self._run_survey(site, addresses, OFFER_WAIT_SECONDS)
         elif (self.last_survey is None or self.last_survey.dhcp_servers) and (addresses := _addresses_near_nodes(site)):
-            self.last_result = await self._run_survey(site, addresses, ARP_VERIFY_SECONDS, mode)
+            self.last_result = await self._run_survey(site, addresses, ARP_VERIFY_SECONDS)
         else:
-            self.last_result = await self._run_survey(site, [], OFFER_WAIT_SECONDS, mode)
+            self.last_result = await self._run_survey(site, [], OFFER_WAIT_SECONDS)
         self.last_ended_at = time.time()
 
     async def _run_survey(
-        self, site: PxeSite, addresses: list[IPv4Address], listen_seconds: float, mode: DhcpMode | None = None
+        self, site: PxeSite, addresses: list[IPv4Address], listen_seconds: float
     ) -> NetworkSurvey | BootServerFault:
         if (nic := read_nic(self._pxe.interface)) is None:
             return no_address_fault(self._pxe.interface)
@@ -151,8 +151,8 @@ class SurveyScheduler:
             if self._pxe.proxy is None:
                 cause = f"No machine runs on the bridge {nic.name}, so its DHCP server cannot be looked for."
                 return BootServerFault("boot-servers-card", cause, _SET_PROXY_REMEDY)
-        if mode is not DhcpMode.DHCP:  # an address is then from another server of this host, such as libvirt's
-            others += [replace(offer, boot_file="") for offer in local if int(offer.address)]  # the file may be ours
+        # Any other address is from another server of this host, such as libvirt's. Its file may be our proxy's.
+        others += [replace(offer, boot_file="") for offer in local if int(offer.address) and not offer.is_builtin]
         return replace(result, offers=tuple(others))
 
     def _pool_addresses(self, inventory: Inventory, site: PxeSite) -> list[IPv4Address]:

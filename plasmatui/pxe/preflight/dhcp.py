@@ -22,6 +22,10 @@ OFFER_WAIT_SECONDS: Final = 6.0
 RESEND_INTERVAL: Final = 2.0
 MAX_REPORTED_SERVERS: Final = 256
 """Most servers to report, in case of a flood of forged answers."""
+MARK_OPTION: Final = 254
+BUILTIN_SERVER_MARK: Final = "plasmatui"
+"""The built-in server sends this in a site-specific option (RFC 3942) to a client that asks for it, as the probe does.
+Another server of this host may have the same address."""
 
 _BOOTP_HEADER: Final = struct.Struct("!BBBBIHH4s4s4s4s16s64s128s")
 _MAGIC_COOKIE: Final = b"\x63\x82\x53\x63"
@@ -39,6 +43,7 @@ class DhcpOffer:
     address: IPv4Address
     next_server: IPv4Address
     boot_file: str
+    is_builtin: bool = False
 
 
 def encode_discover(mac: bytes, transaction: int) -> bytes:
@@ -48,7 +53,9 @@ def encode_discover(mac: bytes, transaction: int) -> bytes:
     )
     options = (
         _encode_option(_OPTION_MESSAGE_TYPE, bytes([_DHCPDISCOVER])),
-        _encode_option(55, bytes([1, 3, 6, 43, _OPTION_SERVER_ID, _OPTION_VENDOR_CLASS, 66, _OPTION_BOOT_FILE])),
+        _encode_option(
+            55, bytes([1, 3, 6, 43, _OPTION_SERVER_ID, _OPTION_VENDOR_CLASS, 66, _OPTION_BOOT_FILE, MARK_OPTION])
+        ),
         _encode_option(_OPTION_VENDOR_CLASS, _PXE_VENDOR_CLASS),
         _encode_option(93, b"\0\x07"),
         _encode_option(94, b"\x01\x03\x10"),
@@ -93,6 +100,7 @@ def parse_offer(data: bytes, mac: bytes, transaction: int) -> DhcpOffer | None:
         IPv4Address(offered_address),
         IPv4Address(next_server),
         clean_line(name.partition(b"\0")[0].decode("utf-8", "replace"), 200),
+        options.get(MARK_OPTION, b"").rstrip(b"\0") == BUILTIN_SERVER_MARK.encode(),
     )
 
 
@@ -146,7 +154,7 @@ async def probe_dhcp_servers(
     transaction = transaction or secrets.randbits(32)
     packet = encode_discover(mac, transaction)
     loop = asyncio.get_running_loop()
-    offer_by_server: dict[IPv4Address, DhcpOffer] = {}
+    offer_by_server: dict[tuple[IPv4Address, bool], DhcpOffer] = {}
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.setblocking(False)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -165,7 +173,8 @@ async def probe_dhcp_servers(
                         data, _ = await loop.sock_recvfrom(sock, 65535)
                         offer = parse_offer(data, mac, transaction)
                         if offer is not None:
-                            offer_by_server[offer.server] = _merge(offer_by_server.get(offer.server, offer), offer)
+                            server = offer.server, offer.is_builtin
+                            offer_by_server[server] = _merge(offer_by_server.get(server, offer), offer)
             except TimeoutError:
                 continue
     return tuple(offer_by_server.values())

@@ -256,14 +256,15 @@ async def test_an_order_gets_the_pool_only_after_a_new_look_for_other_servers(ne
         assert network.ask(NEW, firmware=True) is None
 
 
-async def test_a_plan_and_the_online_check_look_for_other_servers(network):
+@pytest.mark.parametrize("other", [ROUTER, HOST], ids=["a router", "on our own address"])
+async def test_a_plan_and_the_online_check_look_for_other_servers(network, other):
     async with network.serving(settle=30):
-        network.routers = [ROUTER]
+        network.routers = [other]
         assert await network.plan("node01") == ({}, ""), "a node with a reservation does not wait for a survey"
         left_out, notes = await network.plan()
         assert list(left_out) == ["node02"]
-        assert ROUTER in left_out["node02"]
-        assert ROUTER in notes
+        assert other in left_out["node02"]
+        assert other in notes
         network.routers = []
         found = await check_dhcp_port_after_scan(type("Context", (), {"inventory": load(network.path)}))
         assert "new ones get an address" in found.reason
