@@ -24,7 +24,7 @@ class SetupMachines:
         nodes_without_console: nodes whose console cannot be read. host_nic: this host's card in their network, if it is
             known.
         has_dhcp: whether another server gives out addresses on that card; None if it is not known.
-        is_complete: no BMC was left out because it has not worked.
+        is_complete: nothing that the user has named was skipped.
         is_ssh_only: they are reached by SSH alone. servers_to_authorize: the logins that are to accept the site's key.
     """
 

@@ -27,6 +27,7 @@ from plasmatui.cli.site.discover import (
     reported_host_name,
     show_bmcs,
     unknown_bmcs,
+    warn_of_silent_bmcs,
     without_shared_macs,
 )
 from plasmatui.cli.verbose import run_traced, with_verbose_hint
@@ -88,9 +89,11 @@ def ask_machines(
         if site and _are_all_bmcs_in_inventory(targets, site, answers):  # a script that is run again asks no BMC
             return partial(SetupMachines, [])
         questions.used_options |= {"--public", "--ipmi-port", "--redfish-port"}
-        return partial(
-            _ask_machines_with_bmcs, _search_for_bmcs(targets, text, answers), answers, questions, site, login
-        )
+        located = _search_for_bmcs(targets, text, answers)
+        named = [each for each in targets if each.is_named_by_user]
+        new = [each for each in named if not (site and _are_all_bmcs_in_inventory((each,), site, answers))]
+        ask = partial(_ask_machines_with_bmcs, located, answers, questions, site, login)
+        return (lambda: replace(ask(), is_complete=False)) if warn_of_silent_bmcs(new, located) else ask
 
     if questions.is_interactive and answers.machines is None:
         print_note(
@@ -277,11 +280,6 @@ def _search_for_bmcs(targets: Sequence[BmcSearchTarget], text: str, answers: Ans
         advice = f". To learn why, {hint}" if (hint := with_verbose_hint()) else ""
         raise ValueError(f"no BMC answers at {text}: this host must reach {where}{advice}")
     print_note(f"found {len(found)} {'BMC' if len(found) == 1 else 'BMCs'}")
-    answered = {(each.address, port) for each in found for port in (None, each.port)}
-    if unresponsive := [
-        str(place) for place in targets if place.is_named_by_user and (place.host, place.port) not in answered
-    ]:
-        print_note(sanitise(f"warning: these did not respond, and are skipped: {', '.join(unresponsive)}"))
     return found
 
 
@@ -297,7 +295,7 @@ def _import_machines(path: str) -> SetupMachines:
     if not machines:
         raise ValueError(f"found no machine in {path}; plasmatui import has options to choose columns and formats")
     print_note(sanitise(f"found {fold(machine.name for machine in machines)}"))
-    return SetupMachines(machines, common_domain_of(found), is_imported=True)
+    return SetupMachines(machines, common_domain_of(found), is_imported=True, is_complete=not notes.open_questions)
 
 
 def _without_old_login(machine: ListedMachine) -> ListedMachine:

@@ -92,7 +92,7 @@ def discover(
     found = run_traced(find_bmcs(hosts, ports, rate))
     if not found:
         raise Failure(EXIT_FAILED, f"none of {len(hosts)} addresses answers as a BMC", with_verbose_hint())
-    answering_count = len(found)
+    answering_count, has_silent = len(found), warn_of_silent_bmcs(hosts, found)
     if user is not None:
         found = run_traced(read_bmcs_with_login(found, user, Secret(env=BMC_PASSWORD_VARIABLE), print_note))
         found = keep_working_bmcs(found)
@@ -109,7 +109,7 @@ def discover(
             return EXIT_SOME_FAILED
     else:
         print_note(sanitise(f"{into} already contains all of these machines"))
-    return exit_code_of_results(answering_count - len(found), answering_count)
+    return EXIT_SOME_FAILED if has_silent else exit_code_of_results(answering_count - len(found), answering_count)
 
 
 async def find_bmcs(
@@ -134,6 +134,15 @@ async def find_bmcs(
     for text in advice:
         print_note(text)
     return _with_virtual_bmc_names(found)
+
+
+def warn_of_silent_bmcs(targets: Sequence[BmcSearchTarget], found: Sequence[DiscoveredBmc]) -> bool:
+    """Warn of the BMCs that the user has named and that did not answer. Return whether there are any."""
+    answered = {(each.address, port) for each in found for port in (None, each.port)}
+    silent = [str(place) for place in targets if place.is_named_by_user and (place.host, place.port) not in answered]
+    if silent:
+        print_note(sanitise(f"warning: these did not respond, and are skipped: {', '.join(silent)}"))
+    return bool(silent)
 
 
 def keep_working_bmcs(found: Sequence[DiscoveredBmc]) -> tuple[DiscoveredBmc, ...]:

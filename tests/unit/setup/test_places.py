@@ -79,9 +79,13 @@ def test_a_plain_file_of_addresses_is_searched_and_those_that_are_silent_are_nam
     Path("bmcs").write_bytes(
         b"\xef\xbb\xbf# rack 1\r\n198.51.100.51  # loud\r\n\r\nhttps://198.51.100.52\r\n198.51.100.9\r\n"
     )
-    assert host.setup(*OPTIONS, "--machines", "bmcs") == 0
+    assert host.setup(*OPTIONS, "--machines", "bmcs") == 3
     assert [bmc.address for bmc in load(host.inventory).bmcs.values()] == ["198.51.100.51", "198.51.100.52"]
     assert "skipped: 198.51.100.9\n" in host.output
+
+
+def test_silent_addresses_of_a_range_are_no_fault(host):
+    assert host.setup(*OPTIONS, "--machines", "198.51.100.45-52") == 0
 
 
 @pytest.mark.parametrize(
