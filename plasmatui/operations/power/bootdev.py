@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import time
 from collections.abc import Callable
@@ -13,12 +14,13 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.event import BootDeviceSeen, FindingCleared, FindingRaised
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
-from plasmatui.model.operation import BootDeviceOrder
+from plasmatui.model.operation import BootDeviceOrder, NodePlan, Order
 from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import implements
 from plasmatui.operations.power import virtual_cd
-from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.power.firmware_mode import with_observed_firmware_mode
+from plasmatui.operations.runner.errors import NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.inserted_iso import clear_override_command, find_inserted_iso
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -91,10 +93,33 @@ def with_firmware_mode(boot: BootDevice, node: str, site: SiteAccess) -> BootDev
     return msgspec.structs.replace(boot, uefi=bmc.firmware == "uefi")
 
 
-@implements(BootDeviceOrder, plan_steps, confirmation_level=confirmation_level, is_resumable=False, promises=())
+async def complete_plans(
+    order: BootDeviceOrder, plans: tuple[NodePlan, ...], site: SiteAccess
+) -> tuple[Order, tuple[NodePlan, ...]]:
+    """Put the firmware mode of each node into its steps, or skip the node if that is needed and unknown."""
+
+    async def complete(plan: NodePlan) -> NodePlan:
+        try:
+            boot = await with_observed_firmware_mode(order.boot, plan.node, site)
+        except NodeFailedError as error:
+            return NodePlan(plan.node, skipped=message_with_remedy(error), error=error.id)
+        return msgspec.structs.replace(plan, steps=boot_override_steps(boot, plan.node, site))
+
+    return order, tuple(await asyncio.gather(*map(complete, plans)))
+
+
+@implements(
+    BootDeviceOrder,
+    plan_steps,
+    confirmation_level=confirmation_level,
+    complete_plans=complete_plans,
+    is_resumable=False,
+    promises=(),
+)
 async def set_boot_device(work: NodeWork, order: BootDeviceOrder) -> None:
     """Set the override and read it back. If the BMC cannot report it, it stays unverified, which is not a failure."""
-    work.update_record(message=await set_and_verify_override(work, order.boot, work.update_record))
+    boot = await with_observed_firmware_mode(order.boot, work.node, work.site)
+    work.update_record(message=await set_and_verify_override(work, boot, work.update_record))
 
 
 async def set_and_verify_override(

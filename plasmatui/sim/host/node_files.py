@@ -102,6 +102,8 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
     yield "/sys/class/dmi/id/product_uuid", _text(f"{host.identity.guid}\n", 0o400)
     yield "/sys/class/dmi/id/product_serial", _text(f"{host.identity.serial}\n", 0o400)
     yield "/sys/class/dmi/id/product_name", _text(f"{host.identity.hardware.product}\n")
+    if host.identity.uefi:
+        yield "/sys/firmware/efi", File(DIRECTORY)
     yield "/sys/class/net/lo/address", _text("00:00:00:00:00:00\n")
     for number, mac in enumerate(host.identity.macs):
         yield f"/sys/class/net/eth{number}/address", _text(f"{mac}\n")
