@@ -53,6 +53,7 @@ class OperationKind:
             required with `downloads_image`.
         waves: groups nodes into waves that run one after the other. If a node fails, no further wave starts.
         custom_guard: replaces the guards for the plan of these nodes.
+        further_guard: judges the plan of these nodes too, if the workloads can spare them.
         confirm_by_cluster_name: level 3 is confirmed by typing the cluster's name.
         verb: used in the phrase that confirms level 3 on many nodes.
         absence: how the operation takes nodes out of their raft groups.
@@ -99,6 +100,7 @@ class OperationKind:
     overrides_for_options: Callable[[Any], dict[str, Any]] | None = None
     revives_node: bool = False
     chooses_own_steps: bool = False
+    further_guard: Callable[[tuple[str, ...], SiteAccess], Awaitable[GuardJudgement]] | None = None
     preflight: Callable[[Order, tuple[NodePlan, ...], SiteAccess], Awaitable[PreflightResult]] | None = None
 
     def __post_init__(self) -> None:

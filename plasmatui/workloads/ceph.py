@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_CEPH_ARGV: Final = ("ceph", "--connect-timeout=10")
+CEPH_ARGV: Final = ("ceph", "--connect-timeout=10")
 _NOOUT_OWNER_KEY_PREFIX: Final = f"{OUR_CORDON_NAME}/noout/"
 
 
@@ -179,6 +179,15 @@ class _CephCluster:
         ]
 
 
+@dataclass(frozen=True)
+class CephDaemons:
+    """What Ceph has on one node, running or not. `foreign_noout_targets`: where somebody else has set `noout`."""
+
+    osd_ids: tuple[int, ...]
+    monitors: tuple[str, ...]
+    foreign_noout_targets: tuple[str, ...]
+
+
 class CephWorkload:
     """Drains a node in Ceph by setting `noout`, and asks Ceph whether its daemons may stop."""
 
@@ -255,8 +264,8 @@ class CephWorkload:
         names = [flag.target for flag in (await self._read_host(node)).noout_flags if not flag.is_set]
         for name in names:
             # The note comes first and goes last: an interruption leaves no flag that seems to be somebody else's.
-            await self._runner.run_for_output(*_CEPH_ARGV, "config-key", "set", _NOOUT_OWNER_KEY_PREFIX + name, "drain")
-            await self._runner.run_for_output(*_CEPH_ARGV, "osd", "set-group", "noout", name)
+            await self._runner.run_for_output(*CEPH_ARGV, "config-key", "set", _NOOUT_OWNER_KEY_PREFIX + name, "drain")
+            await self._runner.run_for_output(*CEPH_ARGV, "osd", "set-group", "noout", name)
         return (f"{self.name}: set noout",) * bool(names)
 
     async def why_not_drained(self, node: str) -> str:
@@ -267,9 +276,18 @@ class CephWorkload:
         host = await self._read_host(node)
         for flag in (each for each in host.noout_flags if each.is_marked_as_ours or not each.is_set):
             if flag.is_set:
-                await self._runner.run_for_output(*_CEPH_ARGV, "osd", "unset-group", "noout", flag.target)
-            await self._runner.run_for_output(*_CEPH_ARGV, "config-key", "rm", _NOOUT_OWNER_KEY_PREFIX + flag.target)
+                await self._runner.run_for_output(*CEPH_ARGV, "osd", "unset-group", "noout", flag.target)
+            await self._runner.run_for_output(*CEPH_ARGV, "config-key", "rm", _NOOUT_OWNER_KEY_PREFIX + flag.target)
         return (f"{self.name}: unset noout",) * host.is_drained_by_us
+
+    @property
+    def tools(self) -> ClusterToolRunner:
+        return self._runner
+
+    async def read_daemons(self, node: str) -> CephDaemons:
+        host = await self._read_host(node)
+        foreign = (flag.target for flag in host.noout_flags if flag.is_set and not flag.is_marked_as_ours)
+        return CephDaemons(tuple(sorted(host.osd_ids)), tuple(host.in_quorum_by_monitor), tuple(foreign))
 
     async def _read_host(self, node: str) -> _CephHost:
         cluster = await self._get_cluster()
@@ -308,14 +326,14 @@ class CephWorkload:
 
     async def _why_not_ok_to_stop(self, kind: str, daemons: Sequence[str]) -> str:
         """Return why these daemons may not stop, "" if they may."""
-        argv = (*_CEPH_ARGV, kind, "ok-to-stop", *daemons)
+        argv = (*CEPH_ARGV, kind, "ok-to-stop", *daemons)
         done = await self._runner.run(*argv)
         if done.status not in (0, errno.EBUSY, errno.EAGAIN):
             raise self._runner.error_for_failure(argv, done)
         return "" if done.status == 0 else "".join(last_lines(done.err, 1)).partition(": ")[2] or "not ok to stop"
 
     async def _query_json(self, result_type: type[T], *words: str) -> T:
-        return await self._runner.run_for_json(result_type, *_CEPH_ARGV, *words, "--format=json")
+        return await self._runner.run_for_json(result_type, *CEPH_ARGV, *words, "--format=json")
 
     async def _read_cluster(self) -> _CephCluster:
         # Each call takes a third of a second of CPU, so what has not changed its version is not read again.

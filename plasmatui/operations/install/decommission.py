@@ -19,6 +19,7 @@ from plasmatui.model.system import Disk
 from plasmatui.model.words import Lifecycle, Power
 from plasmatui.operations.drain import drain
 from plasmatui.operations.drain.restart_services import restart_services_on_failure
+from plasmatui.operations.install import ceph_handover
 from plasmatui.operations.install.erase import (
     erase,
     erase_steps,
@@ -57,9 +58,11 @@ def plan_steps(order: DecommissionOrder, node: str, site: SiteAccess) -> tuple[S
     if node not in site.inventory().nodes:
         return (last,)
     return (
+        *(ceph_handover.move_data_steps(node, site) if order.erase else ()),
         *_leave_cluster_steps(node, site),
         *(erase_steps(node, site) if order.erase else ()),
         *switch_off_steps(node, site, soft=True),
+        *ceph_handover.release_steps(node, site),
         FORGET_HOST_KEY_STEP,
         Step(
             "see-leftovers",
@@ -99,7 +102,7 @@ async def complete_plans(
 async def _with_leftovers_and_diff(plan: NodePlan, site: SiteAccess) -> NodePlan:
     if plan.skipped:
         return plan
-    chores = await asyncio.to_thread(manual_cleanup_tasks, site.inventory(), plan.node)
+    chores = await _read_cleanup_tasks(plan.node, site)
     plan = replace(plan, details=(*plan.details, *(f"To do by hand: {chore}" for chore in chores)))
     return await with_inventory_diff(plan, _removal_edit(plan.node, site), site)
 
@@ -110,6 +113,11 @@ def _removal_edit(node: str, site: SiteAccess) -> InventoryEdit:
             editor.remove_node(name)
 
     return change
+
+
+async def _read_cleanup_tasks(node: str, site: SiteAccess) -> tuple[str, ...]:
+    in_files = await asyncio.to_thread(manual_cleanup_tasks, site.inventory(), node)
+    return (*await ceph_handover.ceph_cleanup_tasks(node, site), *in_files)
 
 
 def manual_cleanup_tasks(inventory: Inventory, node: str) -> tuple[str, ...]:
@@ -162,6 +170,7 @@ def manual_cleanup_tasks(inventory: Inventory, node: str) -> tuple[str, ...]:
             "powers_on": True,
             "downloads_image": True,
             "preflight": check_network_boot,
+            "further_guard": ceph_handover.guard_room_for_data,
             "verb": "erase",
         }
         if order.erase
@@ -181,13 +190,17 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
         confirmed = next((each for each in order.disks if each.node == node), NodeDisks(node, ()))
         if order.erase and not confirmed.disks:
             raise NodeFailedError("refused", f"{node}: its disks were not confirmed", remedy=NEW_PLAN_ADVICE)
-        await _leave_cluster(work)
         if order.erase:
-            # Even if the erase fails, it is no longer in service.
-            work.record_event(LifecycleChanged(Lifecycle.RETIRED))
-            await erase(work, confirmed)
+            async with ceph_handover.data_moved_away(work):
+                await _leave_cluster(work)
+                # Even if the erase fails, it is no longer in service.
+                work.record_event(LifecycleChanged(Lifecycle.RETIRED))
+                await erase(work, confirmed)
             work.facts.forget(Fact.EMPTY, Fact.STOPPED, Fact.NO_MEMBER)
+        else:
+            await _leave_cluster(work)
         await switch_off(work, soft=True)
+        await ceph_handover.release_osds(work)
         await work.run_change_step(FORGET_HOST_KEY_STEP.id, lambda: site.hosts().host_key_file.remove(node))
         await work.run_cached_read_step("see-leftovers", lambda: _log_cleanup_tasks(work), str)
         work.record_event(LifecycleChanged(Lifecycle.RETIRED))
@@ -214,7 +227,7 @@ async def _leave_cluster(work: NodeWork) -> None:
 
 
 async def _log_cleanup_tasks(work: NodeWork) -> str:
-    found = await asyncio.to_thread(manual_cleanup_tasks, work.site.inventory(), work.node)
+    found = await _read_cleanup_tasks(work.node, work.site)
     for line in found:
         work.log(line)
     return "; ".join(found)

@@ -224,6 +224,8 @@ async def _ask_guards(
     )
     steps = [step for plan in plans for step in plan.steps if step.disruptive]
     workloads = await site.guard.check_workloads(frozenset(disturbed), steps, together=kind.waves is None)
+    if kind.further_guard is not None and not workloads.verdict.refused:
+        workloads = (await kind.further_guard(disturbed, site))._replace(notes=workloads.notes)
     refusals = workloads.verdict.refused | quorum.verdict.refused
     verdict = msgspec.structs.replace(
         quorum.verdict, refused=refusals, lines=quorum.verdict.lines or workloads.verdict.lines

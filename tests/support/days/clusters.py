@@ -129,13 +129,17 @@ class Ceph(_Cluster):
     """Each node has one OSD, and the first three have a monitor. Without their quorum, ceph times out.
 
     `second_osd`: the keys `up`, `in` and `state` of one more OSD on the last node, or None.
+    `out`: when each OSD that is out was taken out. Its data has moved `MOVE_SECONDS` later, if the pool's `copies` fit.
     """
+
+    MOVE_SECONDS = 600
 
     def __init__(self, site, patch):
         super().__init__(site, patch)
         self._noout, self._keys = set(), {}
         self._maps = []
         self.second_osd = None
+        self.out, self.copies = {}, 3
 
     def give_work(self, node):
         self._noout.discard(node)
@@ -152,7 +156,7 @@ class Ceph(_Cluster):
             await asyncio.sleep(10)
             return Completed(1, b"", b"[errno 110] RADOS timed out (error connecting to the cluster)\n")
         up = [node for node in nodes if self._is_ready(node)]
-        osdmap = (up, quorum, sorted(self._noout), [*map(self._boots, nodes)], self.second_osd)
+        osdmap = (up, quorum, sorted(self._noout), sorted(self.out), [*map(self._boots, nodes)], self.second_osd)
         if self._maps[-1:] != [osdmap]:
             self._maps.append(osdmap)
         if "ok-to-stop" in words:
@@ -160,6 +164,10 @@ class Ceph(_Cluster):
             stopped = {name if words[0] == "mon" else nodes[min(int(name), len(nodes) - 1)] for name in words[2:]}
             if len(set(running) - stopped) < needed:
                 return Completed(16, b"", b"Error EBUSY: unsafe to stop at this time\n")
+        if "safe-to-destroy" in words:
+            has_moved = all(self.out.get(int(osd), math.inf) + self.MOVE_SECONDS < time.time() for osd in words[2:])
+            if not has_moved or len(nodes) - len(self.out) < self.copies:
+                return Completed(16, b"", b"Error EBUSY: OSD(s) 3 have 4 pgs currently mapped to them.\n")
         self._change(words)
         return Completed(0, json.dumps(self._answer(" ".join(words[:2]), nodes, up, quorum)).encode())
 
@@ -168,6 +176,10 @@ class Ceph(_Cluster):
             self._noout.add(words[-1])
         elif "unset-group" in words:
             self._noout.discard(words[-1])
+        elif words[:2] == ["osd", "out"]:
+            self.out |= dict.fromkeys(map(int, words[2:]), time.time())
+        elif words[:2] == ["osd", "in"]:
+            self.out = {osd: since for osd, since in self.out.items() if str(osd) not in words[2:]}
         elif words[:2] == ["config-key", "set"]:
             self._keys[words[2]] = words[3]
         elif words[:2] == ["config-key", "rm"]:
@@ -176,7 +188,15 @@ class Ceph(_Cluster):
     def _answer(self, question, nodes, up, quorum):
         epoch = len(self._maps)
         numbered = list(enumerate(nodes))
-        osds = [{"osd": n, "up": int(node in up), "in": 1, "up_from": 5 + self._boots(node)} for n, node in numbered]
+        osds = [
+            {"osd": n, "up": int(node in up), "in": int(n not in self.out), "up_from": 5 + self._boots(node)}
+            for n, node in numbered
+        ]
+        pools = [{"pool_name": "data", "size": self.copies, "crush_rule": 0}]
+        rule = [{"op": "take", "item_name": "default"}, {"op": "chooseleaf_firstn", "type": "host"}, {"op": "emit"}]
+        disk = {"type": "osd", "crush_weight": 1.0, "status": "up", "kb": 1000, "kb_used": 100}
+        disks = [{"id": n, "name": f"osd.{n}", "reweight": float(n not in self.out), **disk} for n, _ in numbered]
+        root = {"id": -1, "name": "default", "type": "root", "children": [-2 - n for n, _ in numbered]}
         flags = {node: ["noout"] for node in self._noout}
         ids_by_node = {node: [n] for n, node in numbered}
         if self.second_osd is not None:
@@ -192,7 +212,10 @@ class Ceph(_Cluster):
                 "crush_version": len(osds),
                 "osds": osds,
                 "crush_node_flags": flags,
+                "pools": pools,
             },
+            "osd crush": [{"rule_id": 0, "steps": rule}],
+            "osd df": {"nodes": [root, *hosts, *disks]},
             "osd tree": {"nodes": hosts},
             "mon dump": {"fsid": "f", "epoch": 1, "mons": [{"name": node} for node in nodes[:3]]},
             "node ls": {"mon": {node: [node] for node in nodes[:3]}, "osd": ids_by_node},
