@@ -102,7 +102,7 @@ async def log_package_changes(
             message = str(found)
             for change in found.packages[:MAX_PACKAGES_IN_LOG]:
                 work.log(str(change))
-        known = options if options is not None else await read_nixos_options(work)
+        known = options if options is not None else await _read_nixos_options(work)
         unlocks = can_unlock(work.site.inventory(), work.node)
         warned = configuration_warnings(
             order, known, method.will_reboot(boot_changes), host.target.port, unlocks=unlocks
@@ -115,7 +115,7 @@ async def log_package_changes(
     await work.run_cached_read_step("see-changes", compare_closures, str)
 
 
-async def read_nixos_options(work: NodeWork) -> dict[str, Any]:
+async def _read_nixos_options(work: NodeWork) -> dict[str, Any]:
     """Evaluate the options of a system that an earlier engine has built."""
     try:
         with work.pause_timeout():

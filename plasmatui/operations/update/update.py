@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -26,6 +26,7 @@ from plasmatui.operations.health_gate.excused_checks import excused_checks_steps
 from plasmatui.operations.health_gate.gate import soak_seconds_of
 from plasmatui.operations.install.closures import build_closure, builds_on_node, closure_steps, copy_closure
 from plasmatui.operations.kind import implements
+from plasmatui.operations.reboot.volatile_keys import read_volatile_keys
 from plasmatui.operations.runner.errors import NodeCancelledError, NodeFailedError, message_with_remedy
 from plasmatui.operations.runner.failed_revisions import (
     describe_failed_revision,
@@ -56,7 +57,6 @@ from plasmatui.operations.update.known_generations import load_known_generations
 from plasmatui.operations.update.package_diff import (
     list_changes_step,
     log_package_changes,
-    read_nixos_options,
     with_update_preview,
 )
 from plasmatui.operations.update.system_change_types import ChangeMethod, OldSystem, TargetSystem
@@ -206,10 +206,13 @@ async def _update_node(work: NodeWork, order: UpdateOrder) -> bool:
 
 async def _keys_lost_by_update(
     work: NodeWork, order: UpdateOrder, state: BootState | None, options: Mapping[str, Any] | None
-) -> list[str]:
+) -> Sequence[str]:
+    """Return the keys that the update's reboot would lose. Without the new system's `options`, ask the node."""
     if _change_method(order).will_reboot(None if state is None else state.boot_changes) is Reboot.NO:
         return []
-    return volatile_keys_in(await read_nixos_options(work) if options is None else options)
+    if options is not None:
+        return volatile_keys_in(options)
+    return await read_volatile_keys(system_host(work))
 
 
 @contextlib.contextmanager

@@ -1,18 +1,28 @@
 """Who may accept a downgrade, or a system that the node has rejected."""
 
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from plasmatui.model.operation import UpdateOrder
 from plasmatui.model.system import Mark
+from plasmatui.model.words import RebootRule
+from plasmatui.operations.update import update
 from plasmatui.operations.update.update_risks import require_risks_accepted
 from tests.support.stepwork import StepWork, failure_of
 
 SYSTEM = "/nix/store/a-nixos-system-n1-25.05.20250801.c7ab75f"
 OLDER, NEWER = "25.05.20250701.aaaaaaa", "25.05.20250901.aaaaaaa"
 SHOWN = UpdateOrder(rejected=("n1",))
+
+
+async def test_keys_are_read_from_the_node_if_an_earlier_engine_has_evaluated_the_options(monkeypatch):
+    monkeypatch.setattr(update, "system_host", Mock())
+    monkeypatch.setattr(update, "read_volatile_keys", AsyncMock(return_value=("token",)))
+    order = UpdateOrder(reboot=RebootRule.ALWAYS)
+    assert await update._keys_lost_by_update(Mock(), order, None, None) == ("token",)
+    assert not await update._keys_lost_by_update(Mock(), order, None, {})
 
 
 @pytest.mark.parametrize(
