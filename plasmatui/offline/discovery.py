@@ -206,7 +206,7 @@ async def _probe_target(
 def _may_use_plain_http(target: BmcSearchTarget, port: int, ports: Mapping[str, int]) -> bool:
     """Whether the user has named this address and port. Any device of a network could ask for the password."""
     is_port_named = port == target.port or port == ports["redfish"] != DEFAULT_PORT_BY_PROTOCOL["redfish"]
-    return target.is_named_by_user and is_port_named and not target.needs_tls
+    return (target.is_named_by_user or target.is_in_named_range) and is_port_named and not target.needs_tls
 
 
 def _with_service_root_data(bmc: DiscoveredBmc) -> DiscoveredBmc:

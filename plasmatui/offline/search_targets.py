@@ -33,6 +33,7 @@ class BmcSearchTarget:
     Attributes:
         driver, system: as a URL gives them. needs_tls: the URL promises TLS, so no password is sent without.
         is_named_by_user: the user has named this very host, and not a network around it.
+        is_in_named_range: the user has named the first and the last address of a range with this one.
     """
 
     host: str
@@ -41,6 +42,7 @@ class BmcSearchTarget:
     system: str = ""
     needs_tls: bool = False
     is_named_by_user: bool = field(default=False, compare=False)
+    is_in_named_range: bool = field(default=False, compare=False)
 
     def __str__(self) -> str:
         return host_and_port(self.host, self.port)
@@ -54,9 +56,11 @@ def parse_search_targets(words: Sequence[str]) -> tuple[BmcSearchTarget, ...]:
     """Return the targets that these words name, each once. Raises SearchTargetError."""
     found: dict[BmcSearchTarget, None] = {}
     for word in words:
-        is_network = _NETWORK_RE.fullmatch(word) and ("/" in word or "-" in word)
-        for place in map(BmcSearchTarget, expand_networks((word,))) if is_network else (_parse_single_target(word),):
-            found[place] = None
+        if _NETWORK_RE.fullmatch(word) and ("/" in word or "-" in word):
+            for host in expand_networks((word,)):
+                found[BmcSearchTarget(host, is_in_named_range="-" in word)] = None
+        else:
+            found[_parse_single_target(word)] = None
         if len(found) > MAX_SEARCH_ADDRESSES:
             raise SearchTargetError(f"a search takes up to {MAX_SEARCH_ADDRESSES} addresses; name fewer")
     return tuple(found)

@@ -66,7 +66,7 @@ def discover(
 
     NETWORK is a network that you are responsible for (10.0.10.0/24), a range (10.0.10.50-90) or one BMC: HOST,
     HOST:PORT or a URL. Each address is probed for IPMI, Redfish and SSDP, without a login. Redfish without TLS is
-    skipped, unless you name its address and port.
+    skipped, unless you name its port, and its address or range.
     """
     from plasmatui.importing.machine import ImportNotes
     from plasmatui.importing.write import BMC_PASSWORD_VARIABLE, render_inventory

@@ -67,6 +67,9 @@ async def test_a_service_without_tls_is_taken_only_at_an_address_and_port_that_w
     assert sorted(each.rpartition(" ")[2] for each in warnings) == [f"http://127.0.0.{last}:443" for last in (10, 8, 9)]
     ports = DEFAULT_PORT_BY_PROTOCOL | {"redfish": 8000}
     assert [each.address for each in await search_for_bmcs(unnamed, 500, lambda *_: None, ports)] == ["127.0.0.10"]
+    in_range = parse_search_targets(["127.0.0.8-9"])
+    assert await search_for_bmcs(in_range, 500, lambda *_: None) == ()
+    assert len(await search_for_bmcs(in_range, 500, lambda *_: None, ports)) == 2
 
 
 def test_a_name_that_leads_to_the_internet_is_not_asked(host, monkeypatch):
