@@ -256,10 +256,10 @@ def rack(count: int, path: object = None, *, without_bmc: int = 0, consoles: str
     """An inventory of `n1` ... in memory; the last `without_bmc` nodes have no BMC."""
     names = [f"n{i}" for i in range(1, count + 1)]
     bmcs = {
-        name: BmcEntry("ipmi", "127.0.0.1", 623, "admin", Secret(literal="secret"))
-        for name in names[: count - without_bmc]
+        name: BmcEntry("ipmi", f"127.0.{number // 256}.{number % 256}", 623, "admin", Secret(literal="secret"))
+        for number, name in enumerate(names[: count - without_bmc], 1)
     }
-    nodes = {name: Node(name, bmc_address="127.0.0.1:623" if name in bmcs else "") for name in names}
+    nodes = {name: Node(name, bmc_address=f"{bmcs[name].address}:623" if name in bmcs else "") for name in names}
     where = path if isinstance(path, Path) else Path("/nowhere/inventory.yaml")
     return Inventory(where, "lab", "example.com", "test", nodes, bmcs, policy=Policy(consoles=consoles))
 

@@ -46,10 +46,10 @@ def state(booted: str, current: str, profile: str) -> str:
 class FakeHost:
     """Answers the commands of a look."""
 
-    node = "n"
     target = SimpleNamespace(address="192.0.2.7", port=2222)
 
-    def __init__(self) -> None:
+    def __init__(self, node: str) -> None:
+        self.node = node
         self.state = state(OLD, OLD, OLD)
         self.journal = ""
         self.failed = "[]"
@@ -81,7 +81,7 @@ class FakeHosts:
         self.made: dict[str, FakeHost] = {}
 
     def system(self, node: str) -> FakeHost:
-        return self.made.setdefault(node, FakeHost())
+        return self.made.setdefault(node, FakeHost(node))
 
 
 @pytest.fixture

@@ -192,6 +192,7 @@ async def test_a_round_is_spread_and_a_hanging_node_delays_no_other(watch):
 
 async def test_background_sensors_give_way_and_count_only_refused_logins():
     member = Mock(is_up=True, paused_until=0.0, background_task=None, why_unusable=lambda: None)
+    member.why_login_is_refused.return_value = None
     member.controller.sensors, member.controller.power = lambda: asyncio.sleep(60), lambda: asyncio.sleep(0)
     bmc = FleetController(member, Clock(time.time, time.monotonic), "")
     reading = asyncio.create_task(bmc.read_sensors_in_background())

@@ -86,7 +86,10 @@ class Served(Tap):
             return self.backend
 
         nodes = {node.name: node for node in NODES}
-        bmcs = {name: BmcEntry("ipmi", "127.0.0.1", 623, "admin", Secret(literal="secret")) for name in nodes}
+        bmcs = {
+            name: BmcEntry("ipmi", f"127.0.0.{number}", 623, "admin", Secret(literal="secret"))
+            for number, name in enumerate(nodes, 1)
+        }
         policy = Policy(parallel=8, stagger=0.0, per_rack=3)
         inventory = Inventory(self.paths.inventory, "lab", "example.com", "test", nodes, bmcs, policy=policy)
         self.engine = await Engine.start(self.paths, inventory, machines, idle=0)

@@ -189,7 +189,7 @@ async def test_a_question_is_shown_and_a_retry_takes_the_phrase_until_the_wipe(r
             outcome = await cli(f"ops {word} 1")
             assert (outcome.code, "plasmatui ops release 1 node01 wipe" in outcome.err) == (4, True)
         assert (await cli("ops release 1 node01")).code == 2
-        assert (await cli("ops release 1 node01 maybe")).code == 4
+        assert (await cli("ops release 1 node01 maybe")).code == 2
         assert (await cli("ops retry 1 --yes")).code == 4, "it has not ended"
 
         shown = []
