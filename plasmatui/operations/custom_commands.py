@@ -11,7 +11,7 @@ from plasmatui.base.proxies import proxy_hint
 from plasmatui.base.secret_arguments import mask_secret_arguments
 from plasmatui.inventory import placeholders
 from plasmatui.inventory.inventory import Inventory, OwnCommand
-from plasmatui.model.operation import NodePlan, Order, skipped_for_bad_input
+from plasmatui.model.operation import BAD_INPUT, NodePlan, Order
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.step import Effect, Fact, Phase, Step
 from plasmatui.nix.output_lines import OutputLineSplitter, display_line
@@ -85,7 +85,7 @@ async def complete_plans(
         )
     there = f"It has these: {', '.join(actions)}" if actions else "Define one under `actions`"
     text = f"the inventory has no action {order.name}. {there}."
-    return order, tuple(skipped_for_bad_input(plan.node, text) for plan in plans)
+    return order, tuple(NodePlan(plan.node, skipped=text, error="unsupported", cause=BAD_INPUT) for plan in plans)
 
 
 @implements(

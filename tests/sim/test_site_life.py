@@ -126,13 +126,13 @@ def test_every_order_works_or_says_what_the_site_lacks(site, tmp_path):
         site.order(line)
         done.add(word)
     (backup,) = (tmp_path / "backups").iterdir()
-    for word, line, reason in (
-        ("restore", f"restore {backup} a", "no data of services"),
-        ("recover-cluster", f"recover-cluster {backup}", "no data of a raft group"),
-        ("certs-rotate", "certs rotate a", "names no directory of secrets"),
-        ("set-bios", "set-bios a --set SerialComm=Off", "need driver redfish"),
+    for word, line, code, reason in (
+        ("restore", f"restore {backup} a", 2, "no data of services"),
+        ("recover-cluster", f"recover-cluster {backup}", 2, "no data of a raft group"),
+        ("certs-rotate", "certs rotate a", 0, "names no directory of secrets"),
+        ("set-bios", "set-bios a --set SerialComm=Off", 0, "need driver redfish"),
     ):
-        assert reason in site.type(f"{line} --plan").out
+        assert reason in site.type(f"{line} --plan", code).out
         done.add(word)
     assert done == {order.__struct_config__.tag for order in ORDERS}
     site.type("check")

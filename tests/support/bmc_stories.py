@@ -138,6 +138,7 @@ def by_keys(inventory: Path, limit: float) -> dict[str, Any]:
         "refused-status": ask(wrong, "power", "status", NODE),
         "refused-nodes": ask(wrong, "nodes"),
     }
+    plasmatui(["-i", str(wrong), "engine", "stop"])  # it has claimed the machine
     tmux = Tmux(inventory.parent)
     tmux.start(sys.executable, "-m", "plasmatui", "-i", str(inventory))
     tmux.see(rf"(?s)connected.*{NODE}", limit)
