@@ -1,6 +1,7 @@
 """A system that has failed is not deployed again, or elsewhere, without a word."""
 
 import pytest
+from msgspec.structs import replace
 
 from plasmatui.model.operation import ReprovisionOrder, UpdateOrder
 from plasmatui.model.starting import start_request
@@ -31,3 +32,17 @@ def test_unattended_update_skips_only_the_node_that_has_rejected_the_system():
         assert ("--override rejected" in skipped.remedy, step_of(skipped, "test")) == (True, None), told(record)
         assert (updated.state, FAILED_THERE in updated.message) == (OperationState.DONE, True), told(record)
         assert not any(FAILED_THERE in note for note in operator.plan(ReprovisionOrder(), "node05").notes)
+
+
+def test_rejected_system_is_tried_once_more_when_a_further_unit_is_ignored():
+    with quick_site(nodes=4, on=4, speed=60.0) as rack:
+        rack.engine()
+        operator = Operator(rack)
+        release(rack, 1)
+        rack.rack.fault("node04", "update-unhealthy")
+        tried = []
+        for ignored in (("a",), ("a",), ("a", "b"), ("b", "a"), ()):
+            request = start_request(operator.plan(replace(UPDATE, ignore_units=ignored), "node04"), unattended=True)
+            (row,) = operator.ended(operator.ask(request).operation.number).nodes
+            tried.append(step_of(row, "test") is not None)
+        assert tried == [True, False, True, False, False]

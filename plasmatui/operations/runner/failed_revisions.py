@@ -5,6 +5,7 @@ A failure on one node stops no other, because their systems differ.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final
 
 import msgspec
@@ -18,12 +19,16 @@ MAX_FAILURES: Final = 50
 
 
 class _Failure(msgspec.Struct, frozen=True):
-    """`reference` is that of the `LockedFlake`, and `name` is how it is shown."""
+    """`reference` is that of the `LockedFlake`, and `name` is how it is shown.
+
+    `ignored_units`: the patterns of units that its health gate excused.
+    """
 
     reference: str
     name: str
     node: str
     operation: int
+    ignored_units: tuple[str, ...] = ()
 
 
 class _Failures(msgspec.Struct, frozen=True):
@@ -33,10 +38,12 @@ class _Failures(msgspec.Struct, frozen=True):
 prepare_decoding(_Failures)
 
 
-def note_failed_revision(kv_store: KeyValueStore, flake: LockedFlake, node: str, operation: int) -> None:
+def note_failed_revision(
+    kv_store: KeyValueStore, flake: LockedFlake, node: str, operation: int, ignored_units: tuple[str, ...]
+) -> None:
     name = f"revision {flake.revision[:12]}" if flake.revision and not flake.dirty else "this state of the flake"
     others = [each for each in _load(kv_store) if (each.reference, each.node) != (flake.reference, node)]
-    _save(kv_store, [*others, _Failure(flake.reference, name, node, operation)])
+    _save(kv_store, [*others, _Failure(flake.reference, name, node, operation, ignored_units)])
 
 
 def note_working_revision(kv_store: KeyValueStore, flake: LockedFlake) -> None:
@@ -44,6 +51,12 @@ def note_working_revision(kv_store: KeyValueStore, flake: LockedFlake) -> None:
     failures = _load(kv_store)
     if any(each.reference == flake.reference for each in failures):
         _save(kv_store, [each for each in failures if each.reference != flake.reference])
+
+
+def ignores_further_units(kv_store: KeyValueStore, node: str, ignored_units: Collection[str]) -> bool:
+    """Whether these patterns excuse more than those with which the node has last rejected a system."""
+    last = next((each for each in reversed(_load(kv_store)) if each.node == node), None)
+    return last is not None and not set(ignored_units).issubset(last.ignored_units)
 
 
 def describe_failed_revision(kv_store: KeyValueStore, reference: str, *, except_on: str = "") -> str:

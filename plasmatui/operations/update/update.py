@@ -61,7 +61,12 @@ from plasmatui.operations.update.package_diff import (
 )
 from plasmatui.operations.update.system_change_types import ChangeMethod, OldSystem, TargetSystem
 from plasmatui.operations.update.trial_activation import why_not_activated_live
-from plasmatui.operations.update.update_risks import REJECTED_BEFORE_TEXT, require_risks_accepted, with_risks_shown
+from plasmatui.operations.update.update_risks import (
+    REJECTED_BEFORE_TEXT,
+    ignored_units,
+    require_risks_accepted,
+    with_risks_shown,
+)
 
 
 def _change_method(order: UpdateOrder, *, canary: bool = True) -> ChangeMethod:
@@ -227,7 +232,7 @@ def _tracking_revision(work: NodeWork, order: UpdateOrder, target: TargetSystem)
         yield
     except NodeFailedError as error:
         if load_known_generations(work.node, memory).marks.get(target.system) is Mark.REJECTED:
-            note_failed_revision(memory, flake, work.node, work.operation_number)
+            note_failed_revision(memory, flake, work.node, work.operation_number, ignored_units(work, order))
         if failed_elsewhere:
             error.message = f"{error.message.removesuffix('.')}. Warning: {failed_elsewhere}"
         raise

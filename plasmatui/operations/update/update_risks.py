@@ -12,6 +12,7 @@ from plasmatui.model.operation import NodePlan, UpdateOrder
 from plasmatui.model.risks import OperationRisk
 from plasmatui.model.system import Mark
 from plasmatui.operations.reboot.volatile_keys import lost_keys_warning
+from plasmatui.operations.runner.failed_revisions import ignores_further_units
 from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.risk_acceptance import require_accepted
 from plasmatui.operations.runner.site_access import SiteAccess
@@ -24,6 +25,10 @@ REJECTED_BEFORE_TEXT: Final = "this same system has failed here before, and was 
 def running_version(node: str, site: SiteAccess) -> NixosVersion | None:
     system = site.state(node).facts.system
     return None if system is None else parse_version(system.version)
+
+
+def ignored_units(work: NodeWork, order: UpdateOrder) -> tuple[str, ...]:
+    return (*work.site.inventory().policy.ignore_units, *order.ignore_units)
 
 
 def with_risks_shown(order: UpdateOrder, plans: Sequence[NodePlan]) -> UpdateOrder:
@@ -44,6 +49,10 @@ async def require_risks_accepted(
     Without `state`, the engine's own record of the node is used. `lost_keys` are those that its reboot would lose.
     """
     risks = _find_risks(work, system, state)
+    if OperationRisk.REJECTED in risks and ignores_further_units(
+        work.site.memory, work.node, ignored_units(work, order)
+    ):
+        del risks[OperationRisk.REJECTED]  # a person has followed the failure's advice
     if lost_keys:
         risks[OperationRisk.LOST_KEYS] = lost_keys_warning(lost_keys)
     nodes_by_risk = {

@@ -42,6 +42,7 @@ async def test_risk_needs_its_override_or_a_person_who_has_seen_it(
 ):
     work = StepWork()
     work.unattended, work.is_check_overridden = is_unattended, overrides.__contains__
+    work.site.memory.get.return_value = None
     work.ask_operator = AsyncMock(return_value="stop")
     state = SimpleNamespace(facts=SimpleNamespace(version=running), new_system_mark=mark)
     error = await failure_of(require_risks_accepted(work, order, SYSTEM, state))
