@@ -17,7 +17,7 @@ from plasmatui.cli.orders.operation_output import REFUSAL_ERROR_IDS, flake_json
 from plasmatui.cli.orders.options import OrderOptions
 from plasmatui.cli.output import colour_lines, group_results, json_error, print_json, print_note, print_result, sanitise
 from plasmatui.model.failed import OF_LOGIN
-from plasmatui.model.operation import InstallOrder, NodePlan, Plan, RollbackOrder, UpdateOrder
+from plasmatui.model.operation import BAD_INPUT, InstallOrder, NodePlan, Plan, RollbackOrder, UpdateOrder
 from plasmatui.model.step import Step
 from plasmatui.model.system import Disk
 from plasmatui.report import plan_steps as report
@@ -210,7 +210,7 @@ def warn_about_skipped_nodes(plan: Plan, as_json: bool) -> None:
             print_json({"nodes": {node.node: {"ok": False, "error": _error_json(node)} for node in plan.nodes}})
         names = fold(node.node for node in plan.nodes)
         hint = f"run `plasmatui boot {names}` first, or `plasmatui provision {names}` to boot and install"
-        code = EXIT_FAILED if all(node.error for node in plan.nodes) else EXIT_USAGE
+        code = EXIT_FAILED if all(node.error and node.cause != BAD_INPUT for node in plan.nodes) else EXIT_USAGE
         if all(node.error in REFUSAL_ERROR_IDS for node in plan.nodes):
             raise Failure(EXIT_REFUSED, "refused: every node of the set is skipped, so nothing was done")
         raise Failure(code, f"nothing to do: {_all_skipped_message(plan)}", hint if _needs_installer(plan) else "")

@@ -23,6 +23,7 @@ from plasmatui.operations.runner.timeouts import BMC_CALL_TIMEOUT
 from plasmatui.pxe.images.image_selection import why_login_would_fail
 from plasmatui.pxe.images.one_time_image import ChosenImage, find_image
 from plasmatui.pxe.images.store import ImageNameError, ImageStore, ImageStoreError
+from plasmatui.pxe.render.ipxe import RESCUE_PROFILE
 from plasmatui.remote.retrying import run_with_retries
 
 
@@ -46,9 +47,11 @@ async def pin_image_and_check_plans(
     """
     try:
         image = await _find_image(inventory, order.netboot)
-    except ImageNameError as error:
-        return order, tuple(skipped_for_bad_input(plan.node, f"{plan.node}: {error}; {error.hint}") for plan in plans)
     except ImageStoreError as error:
+        if isinstance(error, ImageNameError) and order.netboot not in (RESCUE_PROFILE, *inventory.profiles):
+            return order, tuple(
+                skipped_for_bad_input(each.node, f"{each.node}: {error}; {error.hint}") for each in plans
+            )
         return order, tuple(_refused_plan(plan, f"{error}; {error.hint}") for plan in plans)
     if not inventory.pxe.builtin and open_installer_offers(inventory) is None:
         why = "only plasmatui serve can give it a chosen image. Run that on this host, as the engine's user"
