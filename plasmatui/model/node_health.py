@@ -87,7 +87,9 @@ def assess_node(
     is_excused = _is_excused(state) and not (must_be_on and state.power.value is Power.OFF)
     findings = _counted_findings(state, services, is_excused=is_excused) if counts_machine else ()
     why_unread = "it was not checked in time" if is_late else _why_unread(state, system, now)
-    needs_reading = (counts_machine or is_late) and not (is_excused or _is_excused_from_reading(state, system))
+    needs_reading = (counts_machine or is_late) and not (
+        is_excused or _is_excused_from_reading(state, services, system)
+    )
 
     problems = []
     if services.services and state.health is not Health.OK and not is_excused:
@@ -125,10 +127,12 @@ def _is_excused(state: NodeState) -> bool:
     return word in _EXCUSED_WORDS or (word == "booting" and bool(state.operation))
 
 
-def _is_excused_from_reading(state: NodeState, system: NodeSystem | None) -> bool:
+def _is_excused_from_reading(state: NodeState, services: NodeServices, system: NodeSystem | None) -> bool:
     """Whether monitoring has a reason not to read a node that is on. An unexpected installer has its own finding."""
     if state.power.value is Power.OFF:
         return False
+    if system is None and not (state.holds_system or services.services):  # nothing shows that it has a system
+        return True
     is_skipped_for_operation = bool(state.operation) and (system is None or not system.problem)
     return state.runs_installer or state.lifecycle is Lifecycle.DRAINED or is_skipped_for_operation
 

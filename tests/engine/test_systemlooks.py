@@ -30,6 +30,7 @@ from plasmatui.model.node_entry import Node
 from plasmatui.model.words import Health, Power, Stage
 from plasmatui.nix.raid_status import MDSTAT_ARGV
 from plasmatui.remote import isolated_queries
+from plasmatui.remote.connection_errors import ConnectError, ConnectFailure
 from plasmatui.remote.units import units_argv
 from plasmatui.text import is_clean
 from tests.support.watched import one_by_one
@@ -252,6 +253,14 @@ async def test_only_what_is_installed_and_not_off_is_asked_by_itself(looks: Syst
     store.apply_event("n2", "test", PowerSeen(Power.OFF))
     await looks.check_machines()
     assert store.systems.keys() == {"n1"}
+
+
+@pytest.mark.parametrize(("why", "is_shown"), [(ConnectFailure.SILENT, False), (ConnectFailure.DENIED, True)])
+async def test_refused_first_login_shows_that_there_is_an_unread_system(looks, store, hosts, why, is_shown) -> None:
+    store.apply_event("n1", "test", PowerSeen(Power.ON))
+    hosts.system("n1").run = AsyncMock(side_effect=ConnectError("ssh-refused", "no login", why, lasting=is_shown))
+    await looks._run_periodic_check("n1")
+    assert ("n1" in store.systems, store.states["n1"].findings) == (is_shown, ())
 
 
 def test_a_version_that_is_no_store_path() -> None:

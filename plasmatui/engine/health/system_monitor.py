@@ -428,6 +428,8 @@ class SystemMonitor:
             return False
         if result.system.problem and not self._expects_login(node):
             self._first_login_problems[node] = result.system.problem
+            if result.is_login_refused or node in self._store.systems:  # it has a system, but that raises no finding
+                self._store.update_system(result.system)
         else:
             self._publish_result(result)
         return result.inspection is not None

@@ -32,7 +32,7 @@ def assess(state, services, system, **options):
 
 CASES = {
     "healthy": (UP, READ, (True, "ok", "well")),
-    "never read": (UP, None, UNREAD),
+    "never read": (replace(UP, holds_system=True), None, UNREAD),
     "login failed": (UP, replace(READ, problem="no answer"), UNREAD),
     "read long ago": (UP, replace(READ, at=NOW - MAX_READING_AGE - 1), UNREAD),
     "read before its boot": (
@@ -70,6 +70,12 @@ def test_node_is_ok_only_if_it_was_seen_healthy_or_is_out_of_service_on_purpose(
 def test_named_node_must_be_on_but_may_be_drained(services):
     assert assess(OFF, services, None, must_be_on=True) == (False, "off", "unknown")
     assert assess(DRAINED, services, None, must_be_on=True) == (True, "drained", "well")
+
+
+def test_machine_that_shows_no_sign_of_a_system_is_judged_by_its_sensors():
+    assert assess(UP, None, None) == (True, "unknown", "unknown")
+    assert assess(with_finding(UP, "part-failed"), None, None)[0] is False
+    assert assess(UP, SERVICES, None) == UNREAD
 
 
 def test_only_services_ignores_the_machine_unless_the_node_has_none():
