@@ -15,7 +15,7 @@ from pathlib import Path
 
 from plasmatui.base.files import read_text_or_empty
 from plasmatui.flake.console_password import CONSOLE_HASH_FILE
-from plasmatui.flake.generated_json import read_generation_record
+from plasmatui.flake.generated_json import GenerationRecord, read_generation_record
 from plasmatui.flake.user_flake import FLEET_FILE, convert_old_flake_nix
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import Machine, identify, machines_of
@@ -37,6 +37,9 @@ _CHANNEL_RELEASE_RE = re.compile(r"(?m)^[^#\n]*?nixos-(\d\d\.\d\d)\b")
 STATE_VERSION_RE = re.compile(r'(?<!# )\bsystem\.stateVersion = "(\d\d\.\d\d)"')
 _QUOTED_MAC_RE = re.compile(r'"((?:[0-9a-f]{2}:){5}[0-9a-f]{2})"')
 _SOURCE_HEADER_RE = re.compile(rf"# {GENERATED_MARKER} from ([^/\n]+)\. Do not edit")
+_OVERRIDABLE_PREFERENCE_RE = re.compile(r"\bpreference\s*=\s*lib\.mkOverride\b")
+_SMARTCTL_MARKER = "# plasmatui reads the disks' health with smartctl."
+_POOL_BY_PARTITION_MARKER = "# A disk without a serial number has no name in /dev/disk/by-id"
 _HOST_ID_RE = re.compile(r'\bnetworking\.hostId = "([0-9a-f]{8})"')
 
 
@@ -49,6 +52,9 @@ class DeployedFlake:
         configuration_by_node: by node. installed_layout_by_node: the `disko.nix` of each installed node.
         imported_layout_files: the files in `disko/` that these layouts import, by path.
         release_by_node: the recorded `system.stateVersion` of each node. One that the user has put in its place wins.
+        nodes_with_strict_preferences: the nodes of 0.7.0 and earlier, whose preferences collide with those of other
+            modules. They keep their text: any rewritten file changes a system that contains its flake's revision.
+        nodes_without_smartctl: the nodes of 0.8.0 and earlier, whose systems stay as they are.
     """
 
     flake_nix: str = ""
@@ -57,6 +63,8 @@ class DeployedFlake:
     imported_layout_files: Mapping[str, str] = field(default_factory=dict)
     release_by_node: Mapping[str, str] = field(default_factory=dict)
     password_hash: str = ""
+    nodes_with_strict_preferences: frozenset[str] = frozenset()
+    nodes_without_smartctl: frozenset[str] = frozenset()
 
     def find_renames(self, inventory: Inventory) -> dict[str, str]:
         """Return the new names of the machines for which the folders were generated."""
@@ -85,6 +93,10 @@ class DeployedFlake:
         """Return the id under which a node imports its ZFS pool, or ""."""
         return found[1] if (found := _HOST_ID_RE.search(self.configuration_by_node.get(node, ""))) else ""
 
+    def imports_pool_by_id(self, node: str) -> bool:
+        """Whether a node was generated for ZFS without `boot.zfs.devNodes`. It stays so, since that may work."""
+        return bool(self.host_id_of(node)) and _POOL_BY_PARTITION_MARKER not in self.configuration_by_node[node]
+
 
 def read_deployed_flake(directory: Path | None) -> DeployedFlake:
     """Read the settings that must be kept from a deployed flake's directory.
@@ -96,8 +108,18 @@ def read_deployed_flake(directory: Path | None) -> DeployedFlake:
     nodes = sorted(directory.glob("nodes/*"))
     configurations = {each.name: text for each in nodes if (text := read_text_or_empty(each / "configuration.nix"))}
     password_hash = read_text_or_empty(directory / CONSOLE_HASH_FILE).strip()
+    records = {each.name: read_generation_record(each) for each in nodes}
+    strict = frozenset(
+        name for name, record in records.items() if _has_strict_preferences(configurations.get(name, ""), record)
+    )
+    lacking = frozenset(name for name, each in records.items() if _lacks_smartctl(configurations.get(name, ""), each))
     if not is_generated_flake(directory):
-        return DeployedFlake(configuration_by_node=configurations, password_hash=password_hash)
+        return DeployedFlake(
+            configuration_by_node=configurations,
+            password_hash=password_hash,
+            nodes_with_strict_preferences=strict,
+            nodes_without_smartctl=lacking,
+        )
     flake = read_text_or_empty(directory / "flake.nix")
     if has_generated_header(directory / "flake.nix") and FLEET_FILE not in flake:
         flake = convert_old_flake_nix(flake)
@@ -109,8 +131,18 @@ def read_deployed_flake(directory: Path | None) -> DeployedFlake:
         and (PLANNED_LAYOUT_MARKER not in text or read_text_or_empty(each / "hardware.nix"))
     }
     imported = {path: read_text_or_empty(directory / path) for path in imported_layout_paths(*layouts.values())}
-    releases = {each.name: read_generation_record(each).state_version for each in nodes}
-    return DeployedFlake(flake, configurations, layouts, imported, releases, password_hash)
+    releases = {name: record.state_version for name, record in records.items()}
+    return DeployedFlake(flake, configurations, layouts, imported, releases, password_hash, strict, lacking)
+
+
+def _lacks_smartctl(configuration: str, record: GenerationRecord) -> bool:
+    was_generated = bool(configuration or record.digests)
+    return was_generated and not record.smartctl and _SMARTCTL_MARKER not in configuration
+
+
+def _has_strict_preferences(configuration: str, record: GenerationRecord) -> bool:
+    was_generated = bool(configuration or record.digests)
+    return was_generated and not record.yields and not _OVERRIDABLE_PREFERENCE_RE.search(configuration)
 
 
 def machine_of_configuration(configuration: str) -> Machine:

@@ -36,7 +36,7 @@ class GenerationRecord(msgspec.Struct, omit_defaults=True):
         token_digests: the same, without what a formatter changes. Version 0.7.0 wrote none.
         copies: of files that were replaced although they may have had edits, as paths from the inventory's folder.
         yields: the node's preferences yield to other modules. An edited configuration may no longer show that.
-        smartctl: the node was generated with smartctl.
+        smartctl: the node has had smartctl from its first configuration on.
         management_hosts: the addresses from which the management host was seen to reach the stores.
     """
 

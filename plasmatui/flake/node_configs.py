@@ -194,10 +194,6 @@ def _has_module(inventory: Inventory, service: str) -> bool:
     return service in SERVICES or chosen == "all" or (isinstance(chosen, tuple) and service in chosen)
 
 
-def has_disk_ids(node: Node) -> bool:
-    return all(disk.startswith(BY_ID_PREFIX) for disk in node.disks)
-
-
 def _site_defaults_line(inventory: Inventory, old: OldFlakeDefaults) -> str:
     """Return the comment for `inventory.nix`; see `_node_defaults_line`."""
     if not _has_adopted_isolation(inventory, old):
@@ -245,7 +241,8 @@ def _render_configuration(
     address = static_address_of(inventory, node) if choices.address != "dhcp" else None
     netdevs, networks = networkd_units(inventory, node, address)
     services = {name: _has_module(inventory, name) for name in _service_names_of(inventory, node)}
-    yields = choices.preferences != "strict"
+    yields = folder_name not in deployed.nodes_with_strict_preferences
+    has_disk_ids = all(disk.startswith(BY_ID_PREFIX) for disk in node.disks)
     return render_template(
         NIX,
         "configuration.nix.j2",
@@ -253,7 +250,7 @@ def _render_configuration(
         header=generated_header(NIX, inventory.path.name, "nodes, profiles, networks and services"),
         node=node,
         yields=yields,
-        smartctl=choices.smartctl != "omitted",
+        smartctl=folder_name not in deployed.nodes_without_smartctl,
         preference=Quoted("preference" if yields else "lib.mkDefault"),
         domain=inventory.domain,
         netdevs=to_nix(netdevs, 6) if netdevs else "",
@@ -268,7 +265,7 @@ def _render_configuration(
         rules=_firewall_rules(inventory, node, openings),
         syslog=inventory.policy.syslog,
         host_id=deployed.host_id_of(folder_name) or host_id(node.name) if layout == "zfs" else "",
-        pool_by_partition=choices.zfs_import == "by-partuuid" if choices.zfs_import else not has_disk_ids(node),
+        pool_by_partition=not has_disk_ids and not deployed.imports_pool_by_id(folder_name),
         mirrored=layout == "raid1" or "mirrorBoot = true" in disko,
         user=user if user != "root" else "",
         sudo=sudo,

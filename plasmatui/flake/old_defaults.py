@@ -1,7 +1,6 @@
 """Find what the files of an earlier version do that is no longer the default, and that the inventory does not decide.
 
-This is the only code that reads a behaviour from a rendered file. It decides no setting: `pending_choices.py` turns
-what it finds into keys that the user adds to the inventory.
+It decides no setting: `pending_choices.py` turns what it finds into keys that the user adds to the inventory.
 """
 
 from __future__ import annotations
@@ -16,7 +15,6 @@ from plasmatui.base.files import read_text_or_empty
 from plasmatui.flake.defaults_line import DEFAULTS_LINE, NewerDefault, has_adopted_default
 from plasmatui.flake.deployed_settings import find_replaced_flake, read_deployed_flake
 from plasmatui.flake.edit_detection import is_last_generated_text
-from plasmatui.flake.generated_json import read_generation_record
 from plasmatui.flake.node_disks import layout_text, name_of_layout
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import SERVICES
@@ -34,10 +32,7 @@ _AUTHORITATIVE_RE: Final = re.compile(
 )
 _PROXY_PASS_RE: Final = re.compile(r"\bproxy_pass\b|\bproxyPass\b")
 _SERVICE_MODULE_RE: Final = re.compile(r'lib\.optionalAttrs \(options\.services \? "([^"]+)"\)')
-_OVERRIDABLE_PREFERENCE_RE: Final = re.compile(r"\bpreference\s*=\s*lib\.mkOverride\b")
 _PLAIN_DATA_DISKS_RE: Final = re.compile(r"disko/data\.nix\s*\{[^}]*\}")
-_SMARTCTL_MARKER: Final = "# plasmatui reads the disks' health with smartctl."
-_POOL_BY_PARTITION_MARKER: Final = "# A disk without a serial number has no name in /dev/disk/by-id"
 
 
 @dataclass(frozen=True)
@@ -55,9 +50,6 @@ class OldNodeDefaults:
     has_only_dhcp: bool
     unlocks_on_console: bool
     lacks_sudo_rule: bool
-    lacks_smartctl: bool
-    has_strict_preferences: bool
-    imports_pool_by_id: bool
     plain_data_disks: tuple[str, ...]
 
 
@@ -135,19 +127,10 @@ def _old_node_defaults(inventory: Inventory, node: Node, files: _NodeFiles) -> O
     has_luks = any(name_of_layout(text) == "luks" for text in files.layouts)
     lacks_initrd_sshd = has_luks and bool(_without(NewerDefault.SSH_UNLOCK, texts))
     lacks_sudo_rule = any("isNormalUser" in text and "trusted-users" not in text for text in texts)
-    imports_by_id = any("networking.hostId" in text and _POOL_BY_PARTITION_MARKER not in text for text in texts)
-    # The record knows these two even if the configuration was edited or deleted.
-    record = read_generation_record(files.flake / files.folder) if files.flake else None
-    was_generated = bool(texts or (record and "configuration.nix" in record.digests))
-    has_smartctl = (record and record.smartctl) or any(_SMARTCTL_MARKER in text for text in texts)
-    yields = (record and record.yields) or any(map(_OVERRIDABLE_PREFERENCE_RE.search, texts))
     return OldNodeDefaults(
         has_only_dhcp=not choices.address and uses_dhcp,
         unlocks_on_console=not initrd.chosen_unlock(inventory, node) and lacks_initrd_sshd,
         lacks_sudo_rule=not choices.sudo_rule and inventory.sudo_is_optional(node.name) and lacks_sudo_rule,
-        lacks_smartctl=not choices.smartctl and was_generated and not has_smartctl,
-        has_strict_preferences=not choices.preferences and was_generated and not yields,
-        imports_pool_by_id=not choices.zfs_import and imports_by_id,
         plain_data_disks=_plain_data_disks(inventory, node, files),
     )
 

@@ -12,7 +12,7 @@ from typing import Final
 
 from plasmatui.flake.boot_network import with_recorded_network
 from plasmatui.flake.deployed_settings import find_replaced_flake
-from plasmatui.flake.node_configs import configurable_nodes, has_disk_ids, services_of
+from plasmatui.flake.node_configs import configurable_nodes, services_of
 from plasmatui.flake.old_defaults import (
     OldFlakeDefaults,
     OldNodeDefaults,
@@ -96,19 +96,6 @@ _DISK_UNLOCK: Final = PendingChoice(
 _SUDO_RULE: Final = PendingChoice(
     "render.sudo_rule", "omitted", "the login gets no right to use sudo", "added", "it gets that, which updates need"
 )
-_SMARTCTL: Final = PendingChoice(
-    "render.smartctl", "omitted", "the flake installs no smartctl", "installed", "the disks' health is monitored"
-)
-_PREFERENCES: Final = PendingChoice(
-    "render.preferences", "strict", "generated settings can collide with other modules", "yielding", "those win"
-)
-_ZFS_IMPORT: Final = PendingChoice(
-    "render.zfs_import",
-    old_value="by-id",
-    old_behaviour="ZFS looks for its pool in /dev/disk/by-id",
-    new_value="by-partuuid",
-    new_behaviour="it also finds disks without a serial number",
-)
 
 
 def require_no_choices(choices: Collection[PendingChoice]) -> None:
@@ -163,9 +150,6 @@ def _node_choices(inventory: Inventory, old: OldFlakeDefaults) -> Iterator[Pendi
         _ADDRESS: lambda node, own: own.has_only_dhcp and static_address_of(inventory, node) is not None,
         _DISK_UNLOCK: lambda _, own: own.unlocks_on_console and bool(inventory.secrets),
         _SUDO_RULE: lambda _, own: own.lacks_sudo_rule,
-        _SMARTCTL: lambda _, own: own.lacks_smartctl,
-        _PREFERENCES: lambda _, own: own.has_strict_preferences,
-        _ZFS_IMPORT: lambda node, own: own.imports_pool_by_id and not has_disk_ids(node),
     }
     nodes = configurable_nodes(inventory)
     for choice, concerns in concerns_by_choice.items():

@@ -379,8 +379,8 @@ def _current_records(inventory: Inventory, paths: Collection[str]) -> dict[str, 
         folder = f"nodes/{node.name}"
         if f"{folder}/configuration.nix" in paths:
             records[folder].state_version = deployed.release_of(known_as[node.name])
-            records[folder].yields = inventory.render_of(node.name).preferences != "strict"
-            records[folder].smartctl = inventory.render_of(node.name).smartctl != "omitted"
+            records[folder].yields = known_as[node.name] not in deployed.nodes_with_strict_preferences
+            records[folder].smartctl = known_as[node.name] not in deployed.nodes_without_smartctl
     return records
 
 

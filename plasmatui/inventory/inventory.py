@@ -375,9 +375,6 @@ class RenderChoices:
     ssh_addresses: str = ""
     disk_unlock: str = ""
     sudo_rule: str = ""
-    smartctl: str = ""
-    preferences: str = ""
-    zfs_import: str = ""
 
 
 @dataclass(frozen=True)

@@ -179,16 +179,15 @@ def test_unattended_update_builds_with_an_edit_until_the_inventory_needs_that_fi
         Operator(rack).ask(wire.StartOrder(UpdateOrder(), ("node03",)))
 
 
-def test_old_default_stops_the_update_of_its_node_and_no_repair(rack, generated):
+def test_old_default_stops_an_update_and_no_repair(rack, generated):
     before = rack.inventory.read_text()
-    replace_in(rack.inventory, "  node03:\n", "  node03:\n    render: {smartctl: omitted}\n")
+    rack.inventory.write_text(f"{before}render: {{firewall: open}}\n")
     update_generated_flake(load(rack.inventory))
     rack.inventory.write_text(before)
     for words in ("update node03 --yes", "--read-only update node03 --plan", "setup flake --yes"):
         ran = rack.cli(*words.split())
-        assert (ran.code, "`nodes.node03.render.smartctl: omitted`" in ran.err) == (EXIT_REFUSED, True), words
-    assert rack.cli("update", "node02", "--plan").code == 0
-    assert "smartctl" not in (generated / "nodes/node03/configuration.nix").read_text()
+        assert (ran.code, "`render.firewall: open`" in ran.err) == (EXIT_REFUSED, True), words
+    assert "isolation" not in (generated / "nodes/node03/configuration.nix").read_text()
     for command in ("rollback", "recover"):
         ran = rack.cli(command, "node03", "--plan")
         assert "node03" in ran.out + ran.err

@@ -29,7 +29,7 @@ CHANGES = {
     "disks": "[/dev/disk/by-id/b]",
     "data_disks": "{/srv: /dev/disk/by-id/b}",
     "encrypt_data_disks": "{/srv: false}",
-    "render": "{smartctl: omitted}",
+    "render": "{address: dhcp}",
     "rack": "r9",
     "unit": "9",
     "tags": "[new]",

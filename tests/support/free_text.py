@@ -54,10 +54,7 @@ PUBLIC = {
     "PowerCommands": "is_off is_on uuid",
     "Profile": "arch build disk_layout disk_unlock firmware name services",
     "Pxe": "assets boot_service deployed dhcp directory interface loaders relayed",
-    "RenderChoices": (
-        "address boot_script disk_unlock firewall preferences rpm_mirrors service_modules smartctl ssh_addresses "
-        "sudo_rule zfs_import"
-    ),
+    "RenderChoices": ("address boot_script disk_unlock firewall rpm_mirrors service_modules ssh_addresses sudo_rule"),
     "SerialPort": "device",
     "Service": "certificate data health key kind name unit username verify_tls",
     "SharedStore": "ca certificate etcd key username",

@@ -18,9 +18,7 @@ def released_site(directory, version):
             (directory / member.name).write_bytes(archive.extractfile(member).read())
     inventory = directory / version / "inventory.yaml"
     address = "dhcp" if version == "0.4.0" else "static"
-    replace_in(
-        inventory, "nodes:\n", f"render: {{address: {address}, smartctl: omitted, preferences: strict}}\nnodes:\n"
-    )
+    replace_in(inventory, "nodes:\n", f"render: {{address: {address}}}\nnodes:\n")
     return inventory
 
 

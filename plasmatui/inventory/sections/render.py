@@ -14,9 +14,6 @@ from plasmatui.inventory.text.tree import Sequence
 _CHOICES_OF_SITE_OR_NODE: Final = {
     "address": ("static", "dhcp"),
     "sudo_rule": ("added", "omitted"),
-    "smartctl": ("installed", "omitted"),
-    "preferences": ("yielding", "strict"),
-    "zfs_import": ("by-partuuid", "by-id"),
 }
 NODE_CHOICES: Final = {**_CHOICES_OF_SITE_OR_NODE, "disk_unlock": ("ssh", "console")}
 CHOICES: Final = {

@@ -66,8 +66,6 @@ def site(tmp_path):
         {"nodes.n1.render.address": "dhcp"},
         {"nodes.n1.render.disk_unlock": "console"},
         {"render.sudo_rule": "omitted"},
-        {"render.smartctl": "omitted", "nodes.n2.render.preferences": "strict"},
-        {"nodes.n2.render.zfs_import": "by-id"},
         PLAIN,
     ],
     ids=" ".join,
@@ -91,12 +89,12 @@ def test_site_with_todays_defaults_needs_no_key_whatever_was_edited_or_deleted(s
 
 
 def test_old_default_of_another_node_stops_nothing_and_stays(site):
-    before = site.generate_as_before({"nodes.n1.render.smartctl": "omitted"})
+    before = site.generate_as_before({"nodes.n1.render.address": "dhcp"})
     replace_in(site.file, "192.0.2.12", "192.0.2.22")
     site.generate(building=["n2"])
     changed = {path for path, text in site.files().items() if text != before[path]}
     assert changed == {"nodes/n2/configuration.nix", "nodes/n2/generated.json"}
-    assert site.choices() == {"nodes.n1.render.smartctl": "omitted"}
+    assert site.choices() == {"nodes.n1.render.address": "dhcp"}
 
 
 def test_old_default_without_effect_needs_no_key_until_it_has_one(site):
@@ -159,7 +157,7 @@ def test_installed_plain_disk_stays_mounted_when_the_inventory_asks_for_encrypti
         {"nodes.n1.encrypt_data_disks": "{/other: false}"},
         {"nodes.n1.encrypt_data_disks": "{/srv: maybe}"},
         {"nodes.n1.render.firewall": "open"},
-        {"nodes.n1.render.smartctl": "none"},
+        {"nodes.n1.render.address": "none"},
         {"render.service_modules": "billing"},
     ],
 )

@@ -24,7 +24,7 @@ SERVES_EVERYBODY = {
 }
 ASKS_THE_SERVICE = "= /boot/ipxe/boot.ipxe"
 NODE = "flake/nodes/node01/configuration.nix"
-FLAKE_KEYS = {"nodes.node01.render.disk_unlock", "render.smartctl", "render.preferences"}
+FLAKE_KEYS = {"nodes.node01.render.disk_unlock"}
 ALL_KEYS = {"pxe.authoritative", "render.boot_script", "render.service_modules", *FLAKE_KEYS}
 
 

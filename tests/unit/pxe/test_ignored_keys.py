@@ -44,7 +44,7 @@ CASES = [
     (f"{DATA_DISK}, encrypt_data_disks: {{/srv: true}}", "", "", "encrypt_data_disks", True),
     (f"{DATA_DISK}, encrypt_data_disks: {{/srv: false}}", "", "", "", False),
     (f"{DATA_DISK}, encrypt_data_disks: {{/srv: true}}", "disk_layout: luks", "", "", False),
-    ("render: {smartctl: omitted}", "", OWN, "render", False),
+    ("render: {address: dhcp}", "", OWN, "render", False),
     ("configuration: nixosConfigurations.other", DEBIAN, "", "configuration", False),
     ("ssh: {port: 2207}", DEBIAN, "", "ssh.port", False),
     ("ssh: {user: deploy}", DEBIAN, "", "ssh.user", False),

@@ -10,7 +10,6 @@ from plasmatui.flake.regeneration import layout_to_install, update_generated_fla
 from plasmatui.flake.user_modules import DEFAULT_MODULE_FILE, unused_modules
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
-from plasmatui.model.system import ChoiceNeededError
 from plasmatui.setup.files import SetupFiles
 from plasmatui.setup.flake import generate_site_flake
 from tests.support.released_flakes import released_site, replace_in
@@ -74,8 +73,6 @@ def test_earlier_node_keeps_its_priorities_and_its_edit(tmp_path):
 
 def test_only_a_node_that_is_generated_for_the_first_time_gets_smartctl(tmp_path):
     inventory = released_site(tmp_path, "0.5.0")
-    replace_in(inventory, "smartctl: omitted, ", "")
-    replace_in(inventory, "{profile:", "{render: {smartctl: omitted}, profile:")
     update_generated_flake(load(inventory))
     new = "  new: {mac: '52:54:00:00:09:09', disks: [/dev/disk/by-id/ata-NEW]}\n"
     replace_in(inventory, "nodes:\n", f"nodes:\n{new}")
@@ -91,16 +88,13 @@ def test_only_a_new_pool_on_disks_without_an_id_is_sought_by_its_partitions(tmp_
     nodes, pooled = inventory.parent / "flake/nodes", load(inventory).nodes["n3"]
     before = (nodes / "n3/configuration.nix").read_text()
     replace_in(inventory, pooled.disks[0], "/dev/sda")
-    with pytest.raises(ChoiceNeededError, match=r"nodes\.n3\.render\.zfs_import: by-id"):
-        update_generated_flake(load(inventory), building=["n3"])
-    replace_in(inventory, "n3: {", "n3: {render: {zfs_import: by-id}, ")
     for number, disk in enumerate(("/dev/vda", "/dev/disk/by-id/virtio-A1")):
         entry = f"{{mac: '52:54:00:00:09:0{number}', profile: {pooled.profile}, disks: [{disk}]}}"
         replace_in(inventory, "nodes:\n", f"nodes:\n  new{number}: {entry}\n")
     for _ in range(2):
         update_generated_flake(load(inventory))
         assert (nodes / "n3/configuration.nix").read_text() == before
-        assert 'devNodes = lib.mkDefault "/dev/disk/by-partuuid"' in (nodes / "new0/configuration.nix").read_text()
+        assert 'devNodes = preference "/dev/disk/by-partuuid"' in (nodes / "new0/configuration.nix").read_text()
         assert "devNodes" not in (nodes / "new1/configuration.nix").read_text()
 
 
