@@ -75,7 +75,7 @@ from plasmatui.operations.kind import implements
 from plasmatui.operations.power.boot_service_control import skip_answer_file_nodes, tell_boot_service_installed
 from plasmatui.operations.power.preflight import check_running_installer
 from plasmatui.operations.runner.errors import NEW_PLAN_ADVICE, NodeFailedError, message_with_remedy
-from plasmatui.operations.runner.failed_revisions import describe_failed_revision
+from plasmatui.operations.runner.failed_revisions import describe_failure_before_installation
 from plasmatui.operations.runner.firewall_notes import firewall_warnings
 from plasmatui.operations.runner.flake_regeneration import regenerate_flake
 from plasmatui.operations.runner.node_services import services_of
@@ -294,7 +294,8 @@ async def prepare(work: NodeWork, *, boots: bool = True, kexec: bool = False) ->
 
     configuration = await work.run_read_step("check-flake", check)
     built = await work.run_read_step("build", lambda: build_for_install(NixRunner.of(work), configuration))
-    work.add_to_message(describe_failed_revision(work.site.memory, work.site.inventory().locked_flake))
+    if work.flake is not None:
+        work.add_to_message(describe_failure_before_installation(work.site.memory, work.flake))
     source = await work.run_read_step(
         "check-secrets", lambda: _secrets_with_host_key(work, configuration, built.script)
     )

@@ -13,7 +13,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.machines import shared_power_text
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model.consequences import GuardRefusal
-from plasmatui.model.operation import NodePlan, Order, Pace, PaceChoice, Plan
+from plasmatui.model.operation import NodePlan, Order, Pace, PaceChoice, Plan, UpdateOrder
 from plasmatui.model.order import command_line as written
 from plasmatui.model.step import Effect, Step
 from plasmatui.model.system import flake_of
@@ -22,7 +22,7 @@ from plasmatui.model.words import Health, Power
 from plasmatui.operations.kind import FinalState, OperationKind
 from plasmatui.operations.kind_registry import command_name_of, confirmation_level_of, kind_of
 from plasmatui.operations.runner.confirmed_down import is_confirmed_down
-from plasmatui.operations.runner.failed_revisions import describe_failed_revision
+from plasmatui.operations.runner.failed_revisions import describe_failed_revision, describe_failure_before_installation
 from plasmatui.operations.runner.flake_locking import (
     builds_from_flake,
     lock_flake_for_order,
@@ -119,8 +119,13 @@ async def _make_plan(
     notes: tuple[str, ...] = (other,) if other else ()
     notes += boot_notes
     notes += (unlocked,) if unlocked else ()
-    if flake is not None and (failed := describe_failed_revision(site.memory, flake.reference)):
-        notes += (f"Warning: {failed}.",)
+    if flake is not None:
+        failed = (
+            describe_failed_revision(site.memory, flake.reference)
+            if isinstance(order, UpdateOrder)
+            else describe_failure_before_installation(site.memory, flake)
+        )
+        notes += (f"Warning: {failed}.",) if failed else ()
     if builds_from_flake(order):
         from plasmatui.operations.runner.firewall_notes import firewall_notes_for_plan
 
