@@ -7,12 +7,20 @@ import signal
 
 from plasmatui.inventory.loader import load
 from plasmatui.model.words import PowerAction
+from plasmatui.sim.host.commands import install
 from plasmatui.sim.rack import Rack, RackOptions
 from tests.unit.sim.nodes import reachable, until
 from tests.unit.sim.toolbox import flake, host, site_arguments
 
 
-async def test_a_run_that_is_killed_leaves_the_node_at_work() -> None:
+async def test_a_run_that_is_killed_leaves_the_node_at_work(monkeypatch) -> None:
+    is_killed, format_disk = asyncio.Event(), install._Disko._format
+
+    async def format_after_the_kill(*arguments):
+        await is_killed.wait()
+        return await format_disk(*arguments)
+
+    monkeypatch.setattr(install._Disko, "_format", format_after_the_kill)
     async with Rack(RackOptions(nodes=1, port=0, on=0, speed=20)) as rack:
         machine = rack.machines["node01"]
         machine.order(PowerAction.ON)
@@ -30,6 +38,7 @@ async def test_a_run_that_is_killed_leaves_the_node_at_work() -> None:
         process.terminate()
         assert await process.wait() == -signal.SIGTERM
         assert not machine.disks[0].partitions
+        is_killed.set()
         await until(lambda: [part.mountpoint for part in machine.disks[0].partitions] == ["/mnt/boot", "/mnt"])
 
 
