@@ -1,3 +1,3 @@
 """plasmatui: mission control for bare metal, in a terminal."""
 
-__version__ = "0.15.0.dev0"
+__version__ = "0.15.0"
