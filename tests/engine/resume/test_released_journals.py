@@ -1,4 +1,4 @@
-"""The journal of each version whose data is converted opens whole: operations, steps, audit lines and facts."""
+"""The journals of released versions open whole: operations, steps, audit lines and facts."""
 
 from __future__ import annotations
 
@@ -11,12 +11,14 @@ import msgspec
 import pytest
 
 from plasmatui.base.paths import EnginePaths
+from plasmatui.engine.journal.operations import read_operations
 from plasmatui.engine.journal.schema import NODE_INDEX_BITS
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.node.entry import Node
 from plasmatui.model.words import OperationState
+from plasmatui.operations.runner import runner
 from tests.engine.resume.test_released_state import holds
 from tests.support.documented.released_states import unpack_state
 
@@ -44,6 +46,7 @@ CONTENTS_BY_VERSION = {
         [1, 2, 3, 4, 5, 6],
         [(1, "storage-missing"), (2, "disk-full"), (3, "mirror-degraded"), (4, "disk-full"), (5, "storage-missing")],
     ),
+    "0.15.0": Contents(6, 4, [1, 2, 3, 4, 5, 6, 7, 8], [(8, "disk-failing")]),
 }
 
 
@@ -74,7 +77,8 @@ def step_texts(record: dict[str, Any]) -> list[list[tuple[str, str, str]]]:
 
 
 @pytest.mark.parametrize("version", CONTENTS_BY_VERSION)
-async def test_journal_opens_whole(start, private_directories, version):
+async def test_journal_opens_whole(start, private_directories, monkeypatch, version):
+    monkeypatch.setattr(runner, "MAX_DOWNTIME_FOR_RESUME", -1.0)  # hold what is unfinished, whatever the date
     expected, paths = CONTENTS_BY_VERSION[version], unpack_state(version, private_directories)
     operations = stored_operations(paths)
     audit = rows(paths, "SELECT * FROM audit")
@@ -107,3 +111,13 @@ async def test_journal_opens_whole(start, private_directories, version):
         if blob := facts.get(f"lifecycle:{state.name}"):
             assert state.lifecycle == msgspec.msgpack.decode(blob)["lifecycle"]
     assert {key for (key,) in rows(paths, "SELECT key FROM memory")} >= facts.keys()
+
+
+def test_unfinished_operations_of_0_15_keep_their_entries_and_saved_values(private_directories):
+    paths = unpack_state("0.15.0", private_directories)
+    with closing(sqlite3.connect(paths.journal)) as connection:
+        records = read_operations(connection, "NOT ended ORDER BY number DESC", ())
+    assert [record.command_line.split()[1] for record in records] == ["update", "reboot", "provision"]
+    for record, stored in zip(records, stored_operations(paths), strict=False):
+        assert record.nodes[0].confirmed_entry is not None
+        assert (holds(msgspec.to_builtins(record), stored), record.unknown_parts) == (True, "")
