@@ -51,7 +51,7 @@ class Site:
         inventory.write_text(f"{inventory.read_text()}\nhooks: {{notify: [tee, -a, '{self._inbox}']}}\n")
         assert node.plasmatui("engine", "start") == node.plasmatui("engine", "reload") == 0
         self.next_system()
-        assert self.update() == 0
+        assert self.update("--reboot", "always") == 0  # else `recover` would return to a system without the pools
         node.ssh(f"mountpoint /srv/data; mountpoint /srv/secret; echo precious | tee {' '.join(_FILES)}; sync")
 
     def next_system(self, **settings):
