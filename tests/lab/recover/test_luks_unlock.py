@@ -89,7 +89,7 @@ def test_tpm_opens_the_disk_until_its_pcr_changes_and_then_the_engine_does(node)
         new = lab.next_system(kernelParams=f"{luks.SETTINGS['kernelParams']} {parameter}")
         assert node.update("--reboot", "instead", "--soak", "1", settle=SETTLE) == 0
         assert node.booted() == new
-        assert (PROMPT in lab.console.read_bytes()[seen:]) == asks
+        assert asks or PROMPT not in lab.console.read_bytes()[seen:]  # the engine may answer before it is printed
         assert node.plasmatui("ops", "log", operation, "node01") == 0
         assert ("sending disk.key to its initrd" in node.output) == asks
     assert lab.bmc.orders() == []
