@@ -59,7 +59,7 @@ def _panic(facts: Boot, seconds: float, reason: str, trace: tuple[str, ...], pro
 def no_root_device_panic(facts: Boot, seconds: float) -> Iterator[BootStep]:
     """Panic: no usable initial RAM disk and no root device."""
     for text in (
-        "/dev/root: Can't open blockdev",
+        "/dev/root: Can't lookup blockdev",
         'VFS: Cannot open root device "" or unknown-block(0,0): error -6',
         'Please append a correct "root=" boot option; here are the available partitions:',
     ):

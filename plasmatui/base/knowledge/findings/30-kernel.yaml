@@ -288,7 +288,8 @@ findings:
         match:
           - 'dracut-initqueue(?:\[\d+\])?: .*timeout'
           - device did not show up after
-          - Can't lookup blockdev
+          # /dev/root is the kernel's own name for the disk, if no initrd has run.
+          - '(?<!/dev/root: )Can''t lookup blockdev'
           - Gave up waiting for (?:root|suspend)
           - ^ALERT! .*does not exist
           - 'ERROR: device ''\S+'' not found'

@@ -59,6 +59,17 @@ EXCERPTS = {
         "kernel-start",
         "kernel-panic-rootfs",
     ),
+    "no initrd, so no /dev/root": Ending(
+        ("[    2.288162] /dev/root: Can't lookup blockdev", "[    2.290462] Kernel panic - not syncing: VFS: Unable to mount root fs on unknown-block(0,0)"),
+        "kernel-start",
+        "kernel-panic-rootfs",
+    ),
+    "an initrd does not find its disk": Ending(
+        ("[    2.288162] /dev/vdb9: Can't lookup blockdev", "[    2.290462] Kernel panic - not syncing: Attempted to kill init! exitcode=0x00000100"),
+        "initrd-start",
+        "emergency-shell",
+        "/dev/vdb9",
+    ),
     "no init in the image": Ending(
         ("[   22.8] Kernel panic - not syncing: Requested init /nix/store/0a1b-nixos-system/init failed (error -2).",),
         "kernel-start",
