@@ -1,7 +1,7 @@
 """The bench `run` as a service of a real systemd, where each job must leave the engine's unit. Needs root.
 
-The host's own systemd boots in a container without a network, which sees /usr and this checkout read-only. As a
-program, this module is that service, and writes its figure to a file.
+The host's own systemd boots in a container without a network, which sees /usr, Python and this checkout read-only.
+As a program, this module is that service, and writes its figure to a file.
 """
 
 from __future__ import annotations
@@ -57,9 +57,10 @@ def _boot(root):
     (root / "etc/systemd/system/bench.service").write_text(UNIT)
     groups = cgroups.paths_for(f"plasmatui-bench-{secrets.token_hex(4)}")
     enter = "".join(f"echo $$ > {shlex.quote(str(group))}/cgroup.procs; " for group in groups)
+    shared = " ".join(f"--bind-ro={path}" for path in sorted({"/usr", str(CHECKOUT), sys.prefix, sys.base_prefix}))
     nspawn = f"""
         env SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 SYSTEMD_NSPAWN_LOCK=0 systemd-nspawn --quiet --machine=bench
-        --directory={root} --bind-ro=/usr --bind-ro={CHECKOUT} --bind-ro={sys.prefix} --private-network
+        --directory={root} {shared} --private-network
         --private-users=1966080:65536 --private-users-ownership=chown --register=no --keep-unit
         --link-journal=no --resolv-conf=off --timezone=off --console=pipe
         /usr/lib/systemd/systemd --unit=bench.service --log-level=warning
