@@ -42,7 +42,7 @@ async def main():
     async with await connect_or_start(Path(os.environ["PLASMATUI_INVENTORY"]), kind="cli") as client:
         async def until(failed):
             while not any(
-                each.node == "node01" and ("bench.service" in each.failed) == failed
+                each.node == "node01" and ("bench.service" in each.failed_units) == failed
                 for each in (await client.ask(wire.Watch(summaries=True))).systems
             ):
                 await asyncio.sleep(0.25)
