@@ -23,7 +23,7 @@ from plasmatui.cli.troubleshooting_page import troubleshooting_markdown
 NOTES_FILE = Path(__file__).with_name("manual.md")
 """The text written by hand: the head of the page, and a note for each command that needs one."""
 
-MAN_PAGE_DATE = "2027-01-08"
+MAN_PAGE_DATE = "2027-01-09"
 """Date of the manual page."""
 
 EXIT_CODES = (
