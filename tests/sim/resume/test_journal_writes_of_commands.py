@@ -52,12 +52,18 @@ def test_changes_on_a_full_disk_take_effect_warn_and_are_stored_later(rack: Site
     assert LOSS_NOTICE not in notices
 
 
-def test_tui_with_room_for_one_toast_shows_the_warning(rack: Site) -> None:
-    screen = rack.screen(rows=24)
-    screen.see("node04")
-    with full_disk(rack):
-        screen.send(b":note node04 new fan\r")
-        screen.see("This is not stored yet")
+def test_tui_with_room_for_one_toast_shows_the_warning() -> None:
+    """Each new notice is a toast too. So no console prints, and the journal's notice comes before the command."""
+    with site(nodes=4, port=0, on=0) as rack:
+        rack.engine()
+        rack.consoles_open(4)
+        screen = rack.screen(rows=24)
+        screen.see("node04")
+        with full_disk(rack):
+            rack.cli("note", "node03", "new disk")
+            screen.see("1 notice")
+            screen.send(b":note node04 new fan\r")
+            screen.see("This is not stored yet")
 
 
 def test_next_engine_reports_changes_that_were_never_stored(rack: Site) -> None:
